@@ -9,3 +9,11 @@ test_helpers += %D%/reports.so
 	$(AM_V_CC)$(COMPILE) -fPIC -fno-sanitize=all -c -o $@ $(srcdir)/%D%/reports.c
 %C%_reports_so_LDFLAGS = -Wc,-shared
 %C%_reports_so_LDADD =
+
+# The part backups of ./runtests runs the campaign, and the part powercut a sample of it.
+EXTRA_DIST += %D%/campaign.py %D%/campaign_check.py %D%/campaign_load.py %D%/campaign_writer.py %D%/powercut.py
+test_helpers += %D%/campaign.so
+%C%_campaign_so_SOURCES = %D%/campaign_preload.c
+%C%_campaign_so_CFLAGS = $(AM_CFLAGS) -fPIC
+%C%_campaign_so_LDFLAGS = -Wc,-shared
+%C%_campaign_so_LDADD =

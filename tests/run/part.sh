@@ -121,8 +121,16 @@ part_valgrind() {
 }
 
 part_powercut() {
-	build_gcc_tests tests/faults/test_powercut tests/faults/powercut.so || return
+	build_gcc_tests tests/faults/test_powercut tests/faults/powercut.so tests/continuous/campaign.so || return
 	run powercut env LOGBROKER_TEST_SAMPLE=1 build/gcc/tests/faults/test_powercut
+	work_in_memory
+	run backups tests/continuous/campaign.py --sample
+}
+
+part_backups() {
+	build_gcc_tests tests/continuous/campaign.so && work_in_memory || return
+	run backups tests/continuous/campaign.py
+	grep '^| ' "$logs/backups.log"
 }
 
 part_mutants() {

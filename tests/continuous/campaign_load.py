@@ -1,0 +1,215 @@
+"""The broker of campaign.py and its clients, which note what was acknowledged, trimmed and consumed, and when."""
+
+import contextlib
+import fcntl
+import os
+import random
+import re
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+LIBRARY = Path(__file__).resolve().parents[2] / "client/python"
+BUILD = Path(os.environ.get("LOGBROKER_BUILD", ".")).resolve()
+TOPICS = {"kept": 2, "sized": 2, "aged": 1, "trimmed": 2}
+PARTITIONS = [(topic, number) for topic, count in TOPICS.items() for number in range(count)]
+RETENTION = "[topic sized]\nretention_bytes = 24KiB\n[topic aged]\nretention_age = 2s\n"
+CONSUMER = """
+import logbroker, sys
+logbroker.Topic(sys.argv[1]).consumer(sys.argv[2]).run(lambda got: print(got.partition, got.offset, got.offset + 1, flush=True))
+"""
+Partition = tuple[str, int]
+
+
+def wait_for(what: str, condition: Callable[[], Any]) -> Any:  # noqa: ANN401
+    deadline = time.monotonic() + 120
+    while not (result := condition()):
+        assert time.monotonic() < deadline, f"waited in vain for {what}"
+        time.sleep(0.025)
+    return result
+
+
+def run_tool(*arguments: object, statuses: tuple[int, ...] = (0,)) -> subprocess.CompletedProcess[str]:
+    words = [str(argument) for argument in arguments]
+    done = subprocess.run([BUILD / "logbroker", *words], capture_output=True, text=True, timeout=150)
+    assert done.returncode in statuses, f"status {done.returncode} of {' '.join(words)}: {done.stderr}{done.stdout[-2000:]}"
+    return done
+
+
+def kill_group(process: subprocess.Popen[bytes]) -> None:
+    if process.returncode is None:
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+class Broker:
+    def __init__(self, home: Path) -> None:
+        self.home = home
+        self.address = home / "sock"
+        self.control = home / "control"
+
+    def start(self, write_mode: str, retention: str = "") -> None:
+        pid = os.getpid()
+        host = f"127.{pid // 65536 + 1}.{pid // 256 % 256}.{pid % 256}"  # No other test gets the port of a killed gateway.
+        topics = "".join(f"{topic} = {count}\n" for topic, count in TOPICS.items())
+        (self.home / "broker.ini").write_text(
+            f"[broker]\nlisten = unix:{self.address}\ncontrol = {self.control}\nhttp = off\ndata_dir = {self.home}/data\n"
+            f"workers = 2\n[gateway]\nlisten = {host}:0\n[topics]\n{topics}"
+            f"[log]\nwrite_mode = {write_mode}\nsegment_bytes = 8KiB\nindex_interval_bytes = 512\n"
+            f"retention_check_interval = 100ms\n[topic kept]\nsegment_bytes = 64KiB\n{retention}")
+        with open(self.home / "broker.err", "a") as log, open(log.name) as reader:
+            before = log.tell()
+            self.process = subprocess.Popen([BUILD / "logsupervisor", "-f", self.home / "broker.ini"], stderr=log, process_group=0)
+
+            def find_gateway() -> re.Match[str] | None:
+                reader.seek(before)
+                assert self.process.poll() is None, f"the broker did not start: {reader.read()}"
+                return re.search(r"^gateway: address=(\S+)\n", reader.read(), re.M)
+
+            self.kept_url = f"http://{wait_for('the broker', find_gateway)[1]}/topics/kept"
+
+    def find_children(self) -> dict[int, str]:
+        names = {}
+        for pid in Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split():
+            with contextlib.suppress(OSError):
+                names[int(pid)] = Path(f"/proc/{pid}/comm").read_text()
+        return names
+
+    def kill_worker(self, index: int) -> None:
+        workers = [pid for pid, name in self.find_children().items() if name.startswith("logworker")]
+        os.kill(workers[index], signal.SIGKILL)
+
+    def kill(self) -> None:
+        if self.process.returncode is not None:
+            return
+        os.kill(self.process.pid, signal.SIGSTOP)
+        for pid in self.find_children():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        kill_group(self.process)
+        with open(self.home / "data/lock") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # Killed workers hold it a little longer.
+
+    def ask(self, api: int, body: bytes) -> bytes:
+        with socket.socket(socket.AF_UNIX) as link, link.makefile("rb") as reader:
+            link.settimeout(60)
+            link.connect(str(self.address))
+            link.sendall(struct.pack(">ihhi", len(body) + 8, api, 1, 0) + body)
+            answer = reader.read(int.from_bytes(reader.read(4)))
+        if answer[:6] != bytes(6):
+            raise ConnectionError(f"the broker answered {answer!r}")
+        return answer[6:]
+
+    def append(self, partition: Partition, records: list[str], ack: int = 1) -> int:
+        topic, number = partition
+        body = len(topic).to_bytes(2) + topic.encode() + struct.pack(">ibi", number, ack, len(records))
+        body += b"".join(len(record).to_bytes(4) + record.encode() for record in records)
+        return int.from_bytes(self.ask(1, body)[:8])
+
+    def find_offsets(self, partition: Partition) -> range:
+        topic, number = partition
+        answer = self.ask(3, struct.pack(">ih", 1, len(topic)) + topic.encode())
+        return range(*struct.unpack_from(">qq", answer, 14 + len(topic) + 20 * number))
+
+
+class Progress:
+    """The offsets that something has reached in each partition, with their times."""
+
+    def __init__(self) -> None:
+        self.marks: dict[Partition, list[tuple[float, int]]] = defaultdict(list)
+
+    def note(self, partition: Partition, offset: int) -> None:
+        self.marks[partition].append((time.time(), offset))
+
+    def before(self, partition: Partition, when: float) -> int:
+        return max((offset for noted, offset in self.marks[partition] if noted < when), default=0)
+
+
+class Load:
+    """A producer for each partition, trims, and two consumers of the topic "kept"."""
+
+    def __init__(self, broker: Broker) -> None:
+        self.broker = broker
+        self.records: dict[Partition, dict[int, str]] = {partition: {} for partition in PARTITIONS}
+        self.unanswered: dict[Partition, set[str]] = {partition: set() for partition in PARTITIONS}
+        self.acknowledged = Progress()
+        self.trimmed = Progress()
+        self.saved = {"tool": Progress(), "library": Progress()}
+        self.handled: dict[str, set[tuple[int, int]]] = {name: set() for name in self.saved}
+        self.directories = {name: broker.home / name for name in self.saved}
+        self.failures: list[Exception] = []
+        for directory in self.directories.values():
+            directory.mkdir()
+
+    def start(self, chance: random.Random) -> None:
+        self.stopping = threading.Event()
+        self.threads: list[threading.Thread] = []
+        self.consumers: list[subprocess.Popen[bytes]] = []
+        self.start_consumer("tool", BUILD / "logbroker", "-b", self.broker.address, "consume", "--to", "never", "--linger", "20ms",
+                            "--checkpoint", self.directories["tool"] / "position",
+                            "--exec", "echo $LOGBROKER_PARTITION $LOGBROKER_OFFSET $LOGBROKER_NEXT_OFFSET", "kept")
+        self.start_consumer("library", sys.executable, "-Bc", CONSUMER, self.broker.kept_url, self.directories["library"])
+        self.start_thread(self.trim, random.Random(chance.random()))
+        for partition in PARTITIONS:
+            self.start_thread(self.produce, partition, random.Random(chance.random()))
+
+    def start_thread(self, function: Callable[..., None], *arguments: object) -> None:
+        def run() -> None:
+            try:
+                function(*arguments)
+            except Exception as error:
+                self.failures.append(error)
+
+        self.threads.append(threading.Thread(target=run, daemon=True))
+        self.threads[-1].start()
+
+    def stop(self) -> None:
+        self.stopping.set()
+        for consumer in self.consumers:
+            kill_group(consumer)
+        for thread in self.threads:
+            thread.join()
+
+    def start_consumer(self, name: str, *command: str | Path) -> None:
+        with open(self.broker.home / f"{name}.err", "a") as log:
+            self.consumers.append(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, cwd=LIBRARY, process_group=0))
+        self.start_thread(self.read_batches, name, self.consumers[-1])
+
+    def read_batches(self, name: str, consumer: subprocess.Popen[bytes]) -> None:
+        with consumer.stdout as lines:
+            for line in lines:
+                number, first, end = map(int, line.split())
+                self.saved[name].note(("kept", number), first)  # A consumer saves before it takes the next batch.
+                self.handled[name].update((number, offset) for offset in range(first, end))
+        assert self.stopping.is_set(), f"the {name}'s consumer has ended"
+
+    def produce(self, partition: Partition, chance: random.Random) -> None:
+        while not self.stopping.wait(chance.uniform(0, 0.1) if chance.random() < 0.99 else 0.5):
+            # A mapped log writes appends over 2 KiB in another way.
+            sizes = chance.choices([8, 60, 1100], [10, 20, 1], k=chance.randint(1, 3))
+            records = [chance.randbytes(size).hex() for size in sizes]
+            self.unanswered[partition].update(records)
+            with contextlib.suppress(ConnectionError):
+                first = self.broker.append(partition, records, ack=chance.choice([1, 1, 2]))
+                self.records[partition].update(enumerate(records, first))
+                self.unanswered[partition].difference_update(records)
+                self.acknowledged.note(partition, first + len(records))
+
+    def trim(self, chance: random.Random) -> None:
+        while not self.stopping.wait(chance.uniform(0, 3)):
+            partition = ("trimmed", chance.randrange(2))
+            end = self.acknowledged.before(partition, time.time())
+            limit = chance.choice(["--all", f"--before={max(end - 20, 0)}"])
+            done = run_tool("--control", self.broker.control, "trim", "--apply", limit, f"trimmed/{partition[1]}",
+                            statuses=(0, 1, 3, 4, 7, 9))  # A kill can interrupt it.
+            if done.returncode == 0:
+                with contextlib.suppress(ConnectionError):
+                    self.trimmed.note(partition, self.broker.find_offsets(partition).start)
