@@ -12,18 +12,6 @@
 #include "client/tool/init.h"
 #include "client/tool/verb.h"
 
-static int
-run_backup(const struct options *options)
-{
-	return options->continuous ? verb_backup_continuous(options) : verb_backup(options);
-}
-
-static int
-run_restore(const struct options *options)
-{
-	return verb_restores_continuous(options) ? verb_restore_continuous(options) : verb_restore(options);
-}
-
 static const struct verb verbs[] = {
 	{ "produce", "TOPIC [FILE...]", "send records, from files or standard input",
 	    "  logbroker produce events < events.txt\n"
@@ -102,12 +90,12 @@ static const struct verb verbs[] = {
 	{ "backup", "DEST", "copy a running broker's logs and broker.ini, or update the copy",
 	    "  logbroker backup /backup/logbroker\n"
 	    "  logbroker backup --continuous --state /var/lib/logbroker-backup rclone:vault:logbroker\n",
-	    VERB_BACKUP, 1, 1, run_backup },
+	    VERB_BACKUP, 1, 1, verb_backup },
 	{ "restore", "DEST DATA_DIR", "verify a backup and copy it into an empty data directory",
 	    "  logbroker restore /backup/logbroker /var/lib/logbroker\n"
 	    "  logbroker restore --list rclone:vault:logbroker\n"
 	    "  logbroker restore --at 14:05 --positions /root/positions rclone:vault:logbroker /var/lib/logbroker\n",
-	    VERB_RESTORE, 2, 2, run_restore },
+	    VERB_RESTORE, 2, 2, verb_restore },
 	{ "bench", "MODE TOPIC", "measure produce, fetch or e2e (end to end); test records stay in TOPIC",
 	    "  logbroker bench produce scratch\n"
 	    "  logbroker bench produce -a forced --connections 64 --batch-records 1 --in-flight 1 scratch\n"

@@ -374,7 +374,7 @@ add_checkpoint(struct options *options, const char *value)
 	if (options->checkpoint_count == OPTIONS_CHECKPOINTS_MAX)
 		return "is one too many; one command shows at most 256 files";
 	options->checkpoints[options->checkpoint_count++] = value;
-	return value[0] == '\0' ? "must be a file" : NULL;
+	return value[0] == '\0' ? "must be a file or directory" : NULL;
 }
 
 static const char *

@@ -37,9 +37,10 @@ int verb_reload(const struct options *options);
 int verb_trim(const struct options *options);
 int verb_backup(const struct options *options);
 int verb_restore(const struct options *options);
+/* The two kinds of those. */
+int verb_backup_single(const struct options *options);
+int verb_restore_single(const struct options *options);
 int verb_backup_continuous(const struct options *options);
 int verb_restore_continuous(const struct options *options);
-/* Returns true if the command line of restore means a continuous backup. */
-bool verb_restores_continuous(const struct options *options);
 
 #endif

@@ -1,6 +1,7 @@
 # The continuous backup and its restore.
 test_scripts += %D%/writer.sh %D%/restore.sh %D%/positions.sh %D%/folders.sh %D%/mishaps.sh %D%/sftp.sh
 test_scripts += %D%/losses.sh
+test_scripts += %D%/advice.sh
 EXTRA_DIST += %D%/kit.sh %D%/remote.sh %D%/s3.sh
 
 test_helpers += %D%/reports.so

@@ -218,14 +218,19 @@ send() {
 	await_rounds
 }
 
-# pass SECONDS: moves the writer's CLOCK_MONOTONIC, by offset_ns in tests/kit/clockhold.h, and waits for a round.
-pass() {
+# move_monotonic SECONDS: moves the writer's CLOCK_MONOTONIC, by offset_ns in tests/kit/clockhold.h.
+move_monotonic() {
 	local bits bytes=''
 	passed_ns=$((${passed_ns:-0} + $1 * 1000000000))
 	for bits in {0..56..8}; do
 		printf -v bytes '%s\\x%02x' "$bytes" $((passed_ns >> bits & 255))
 	done
 	printf %b "$bytes" | dd of=monotonic bs=8 seek=2 iflag=fullblock conv=notrunc status=none
+}
+
+# pass SECONDS: the same, and waits for a round.
+pass() {
+	move_monotonic "$1"
 	has_ended "$writer" || await_rounds
 }
 

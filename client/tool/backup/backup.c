@@ -273,7 +273,7 @@ update_destination(struct backup *backup)
 
 /* Locks the destination before it asks for the log ends, so that no run has older ends than the previous one. */
 int
-verb_backup(const struct options *options)
+verb_backup_single(const struct options *options)
 {
 	struct backup backup = { .options = options, .data.fd = -1, .destination.fd = -1 };
 	int result = check_destination(options);

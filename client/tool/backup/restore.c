@@ -126,7 +126,7 @@ report_result(const struct restore *restore, enum options_output form)
 }
 
 int
-verb_restore(const struct options *options)
+verb_restore_single(const struct options *options)
 {
 	struct restore restore = { .staging = { .data.fd = -1, .stage.fd = -1 } };
 	const char *path = options->operands[1];

@@ -1,4 +1,4 @@
-/* Decides which kind of backup a restore reads. */
+/* The verbs backup and restore: chooses between a single copy and a continuous backup. */
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -6,8 +6,8 @@
 #include "client/tool/verb.h"
 
 /* A single copy may be in a local directory whose name looks remote. Its restore also reports an unreadable directory. */
-bool
-verb_restores_continuous(const struct options *options)
+static bool
+is_continuous(const struct options *options)
 {
 	const struct remote local = { .name = options->operands[0] };
 	struct labels folders = { 0 };
@@ -23,4 +23,19 @@ verb_restores_continuous(const struct options *options)
 	tool_mute(false);
 	free(folders.items);
 	return folders.count > 0;
+}
+
+int
+verb_backup(const struct options *options)
+{
+	if (!options->continuous && remote_has_host(options->operands[0]))
+		tool_say("warning: %s is a directory on this machine; only backup --continuous reaches another one, with rclone",
+		    options->operands[0]);
+	return options->continuous ? verb_backup_continuous(options) : verb_backup_single(options);
+}
+
+int
+verb_restore(const struct options *options)
+{
+	return is_continuous(options) ? verb_restore_continuous(options) : verb_restore_single(options);
 }

@@ -196,8 +196,8 @@ positions_read_tree(struct fileset *set, const char *directory, FILE *lacks, FIL
 	if (read_directory(&r, AT_FDCWD, directory, 0) == 0)
 		return;
 	if (errno == EFBIG)
-		fprintf(lacks, "--checkpoint %s: these directories together may have %d MiB and %d files; "
-		    "keep the positions in a directory of their own\n", top, FILESET_BYTES_MAX >> 20, FILESET_FILES_MAX);
+		fprintf(lacks, "--checkpoint %s: these directories together may have %d MiB and %d files, and %s exceeds that; "
+		    "keep the positions in a directory of their own\n", top, FILESET_BYTES_MAX >> 20, FILESET_FILES_MAX, r.path);
 	else
 		fprintf(lacks, "--checkpoint: cannot read %s: %s\n", r.path, tool_explain(errno));
 	fileset_remove(set, top);

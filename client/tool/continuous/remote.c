@@ -47,6 +47,8 @@ static int
 report_failure(const struct remote *remote, const char *action, const char *path)
 {
 	tool_say("cannot %s %s: %s", action, path, remote->rclone != NULL ? rclone_explain() : tool_explain(errno));
+	if (remote->rclone != NULL && strstr(rclone_explain(), "didn't find section") != NULL)
+		tool_say("check the name of the remote, and that RCLONE_CONFIG names the file that defines it");
 	return TOOL_UNREACHABLE;
 }
 
@@ -80,7 +82,8 @@ remote_init(struct remote *remote, const char *name)
 	}
 	status = uses_rclone ? rclone_run((const char *[]){ "version", NULL }, NULL, NULL) : 0;
 	if (status != 0)
-		tool_say("%s needs rclone 1.60 or later in PATH; install the package rclone (%s)", name, rclone_explain());
+		tool_say("%s; %s needs rclone 1.60 or later in PATH, so install the package rclone, or correct its settings",
+		    rclone_explain(), name);
 	return status == 0 ? TOOL_DONE : status == -1 ? TOOL_INTERNAL : TOOL_USAGE;
 }
 
@@ -103,7 +106,7 @@ add_entry(const struct scanning *s, const char *name, int64_t bytes)
 	if (is_wanted && s->folder != NULL)
 		is_wanted = s->group != NULL && number_parse(s->group, INT64_MAX) == label.number / LABEL_GROUP_PIECES;
 	if (!is_wanted) {
-		if (strcmp(name, "lost+found") != 0)
+		if (strcmp(name, "lost+found") != 0 && strcmp(name, ".snapshot") != 0)	/* a disk's, and a file server's */
 			labels->other_count++;
 		return 0;
 	}
@@ -258,6 +261,8 @@ put_in_directory(const struct remote *remote, const struct label *folder, const 
 		result = enter_directory(&to, strchr(group.text, '/') + 1, is_first || piece->number % LABEL_GROUP_PIECES == 0);
 	if (result == TOOL_DONE)
 		result = store_file(from, label_format(piece).text, &to);
+	else
+		tool_say("check that the disk of %s is mounted and writable", remote->name);
 	folder_close(&to);
 	return result == TOOL_DONE ? result : TOOL_UNREACHABLE;
 }
@@ -322,8 +327,10 @@ remote_fetch(const struct remote *remote, const struct label *folder, const stru
 		return folder_open(found, NULL, from.text, 0);
 	for (int i = 0; i < DOWNLOAD_TRIES && !arrived; i++)
 		arrived = download_pieces(from.text, pieces, count, scratch);
-	if (!arrived && !has_failed_decryption())
-		return report_failure(remote, "download pieces from", from.text);
+	if (!arrived && !has_failed_decryption()) {
+		tool_say("cannot download pieces from %s to %s: %s", from.text, scratch->path, rclone_explain());
+		return TOOL_UNREACHABLE;
+	}
 	if (!arrived)
 		tool_say("cannot decrypt a piece: it is damaged, or the remote's password is wrong (%s)", rclone_explain());
 	return folder_open(found, scratch, ".", 0);

@@ -110,7 +110,8 @@ choose_point(struct restorer *r)
 		return TOOL_RANGE;
 	}
 	if (result == TOOL_DONE && r->plan.pieces.count == 0) {
-		tool_say("%s has no whole piece, so nothing was restored", r->remote.name);
+		tool_say("%s has no whole piece, so nothing was restored; if it is encrypted, name the crypt remote with the "
+		    "right password", r->remote.name);
 		return TOOL_CORRUPTION;
 	}
 	if (result != TOOL_DONE || r->plan.missing == 0)
@@ -207,7 +208,10 @@ apply_piece(struct restorer *r, const struct label *piece)
 		return folder_fail(&r->batch, "read", name.text);
 	tool_say("the piece %s/%s in %s is damaged or unreadable", label_format_group(&r->plan.folder, piece).text, name.text,
 	    r->remote.name);
-	return report_fallback(r, piece->number);
+	report_fallback(r, piece->number);
+	if (error == ENOENT && r->remote.rclone != NULL)
+		tool_say("first check the remote's password: with a wrong one, good pieces look damaged");
+	return TOOL_CORRUPTION;
 }
 
 /* A batch ends with its group. */
@@ -288,7 +292,7 @@ report_positions(const struct restorer *r)
 
 	if (has_positions && r->options->positions == NULL)
 		tool_say("the backup also has consumers' positions, which only --positions DIR restores");
-	if (!has_positions && r->options->positions != NULL)
+	if (!has_positions && r->options->positions != NULL && r->rebuild.lacks == NULL)
 		tool_say("the backup has no consumers' positions; its writer needs --checkpoint DIR for each consumer");
 }
 

@@ -65,7 +65,7 @@ is_loaded_config(const struct source *source, const struct fileset_file *file)
 
 /* An edit counts when the broker has loaded it. Only a writer that starts in between must take the edited file. */
 static void
-read_config(struct round *round, const struct fileset_file *previous, FILE *notices)
+read_config(struct round *round, const struct fileset_file *previous, FILE *lacks, FILE *notices)
 {
 	const struct source *source = &round->source;
 
@@ -74,7 +74,7 @@ read_config(struct round *round, const struct fileset_file *previous, FILE *noti
 	if (source->config[0] == '\0')
 		fprintf(notices, "broker.ini is not copied, because the broker has no such file\n");
 	else if (positions_read_file(&round->files, AT_FDCWD, source->config, FILESET_CONFIG) == -1)
-		fprintf(notices, "broker.ini is not copied: cannot read %s: %s\n", source->config, tool_explain(errno));
+		fprintf(lacks, "broker.ini is not copied: cannot read %s: %s\n", source->config, tool_explain(errno));
 	else if (!is_loaded_config(source, fileset_find(&round->files, FILESET_CONFIG)))
 		fprintf(notices, "the copy of %s is not what the broker has loaded; after an edit, run logbroker reload\n",
 		    source->config);
@@ -95,7 +95,7 @@ read_sources(struct round *round, const struct fileset *previous, FILE *lacks, F
 		return result;
 	for (int i = 0; i < options->excluded_count; i++)
 		exclude_topic(&round->source, options->excluded[i], notices);
-	read_config(round, fileset_find(previous, FILESET_CONFIG), notices);
+	read_config(round, fileset_find(previous, FILESET_CONFIG), lacks, notices);
 	if (positions_read_file(&round->files, round->data.fd, FILESET_STEPS, FILESET_STEPS) == -1 && errno != ENOENT)
 		fprintf(lacks, "cannot read %s/" FILESET_STEPS ": %s\n", round->data.path, tool_explain(errno));
 	return TOOL_DONE;

@@ -34,7 +34,7 @@ find_refusal(const struct upload *u, const struct audit *audit)
 	if (!audit->has_own && !has_confirmed_piece(u->state))
 		return audit->has_others ? "is not empty, and --state has no record of it" : NULL;
 	if (!audit->has_own && (audit->foreign.number > 0 || u->state->destination_sum != sum_destination(u)))
-		return "is not the destination that --state belongs to";
+		return "is not the destination that --state belongs to, so check its spelling";
 	return audit->is_ahead ? "has newer pieces than --state knows, as after this machine was cloned or rolled back" : NULL;
 }
 
@@ -91,7 +91,7 @@ audit_destination(struct upload *u)
 	if (refusal == NULL)
 		return result == TOOL_DONE ? apply_audit(u, &audit) : result;
 	tool_say("%s %s; nothing was changed. If this machine should have its records, run logbroker restore first. "
-	    "For a new backup, name a new destination and a new --state", u->remote.name, refusal);
+	    "After a restore, or for a new backup, name a new destination and a new --state", u->remote.name, refusal);
 	return TOOL_RANGE;
 }
 

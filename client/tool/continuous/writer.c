@@ -208,8 +208,8 @@ check_logs(struct writer *w)
 	w->log_bytes = census.log_bytes;
 	if (is_unknown && census.unavailable == 0) {
 		tool_say("no log in %s continues its copy in %s: the logs are new, restored or repaired; nothing was changed. "
-		    "If the records are lost, run logbroker restore first. Then name a new destination and a new --state",
-		    w->round.data.path, w->upload.remote.name);
+		    "If the records are lost, run logbroker restore first. After a restore or repair, name a new destination and "
+		    "a new --state", w->round.data.path, w->upload.remote.name);
 		return TOOL_RANGE;
 	}
 	if (is_unknown && read_clock(w) < w->patience_end_ms) {
@@ -298,6 +298,10 @@ run_round(struct writer *w)
 
 	if (result == TOOL_DONE)
 		result = begin_round(w);
+	if (result == TOOL_DONE && w->state.current.last.number == 0 && !w->disk.is_on) {
+		tool_say("beginning the first copy in %s", w->upload.remote.name);
+		report_age(w);
+	}
 	has_more = result == TOOL_DONE;
 	while (has_more) {
 		result = advance_leader(w, &has_more);
@@ -337,14 +341,19 @@ run_rounds(struct writer *w)
 		int64_t began_ms = read_clock(w);
 		int result;
 
-		if (tool_stopped())
+		if (tool_stopped()) {
+			tool_say("sending the last round; a second signal ends it");
 			w->stop_ms = began_ms + w->options->timeout_ms;
+		}
 		result = run_round(w);
 		if (result == TOOL_USAGE || result == TOOL_RANGE)
 			return result;
 		report_age(w);
 		if (w->stop_ms != 0)
 			return result == TOOL_DONE ? result : TOOL_PARTLY;
+		/* A silent server would hold the last round as long again. */
+		if (tool_stopped() && w->upload.outage.is_on && read_clock(w) - began_ms > w->options->timeout_ms)
+			return TOOL_PARTLY;
 		use_pause(w, result, began_ms + w->options->every_ms);
 	}
 }
@@ -370,7 +379,7 @@ run_writer(struct writer *w)
 	if (result == TOOL_DONE)
 		tool_say("stopped; the backup has all records up to %s", label_format_time(w->round.wall_ms).text);
 	else
-		tool_say("stopped, but the last round is incomplete, so the backup may lack records; the next start continues it");
+		tool_say("stopped, but the last round is incomplete, so the backup may lack records; see the lines above");
 	return result;
 }
 

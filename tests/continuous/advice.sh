@@ -1,0 +1,65 @@
+#!/bin/bash
+# What the continuous backup says after a user's mistake, and while it is slow.
+#
+# shellcheck disable=SC2317,SC2119 # check and await call the functions; options are optional
+set -u
+# shellcheck source=tests/continuous/kit.sh
+. "$(dirname "$0")/kit.sh"
+
+a_single_copy_warns_of_a_name_that_looks_remote() {
+	start_broker
+	put 1 5
+	exits 0 backup rclone:vault:first
+	said 'is a directory on this machine'
+	dest=rclone:vault:first restores 1 5
+}
+
+an_unreadable_configuration_makes_the_backup_late() {
+	obey_modes
+	start_broker
+	chmod 0 broker.ini
+	launch_writer
+	logs 'late: broker.ini is not copied'
+	chmod 644 broker.ini
+	stop_writer
+	restore 0
+	cmp broker.ini restored/broker.ini
+}
+
+a_file_server_may_show_its_snapshots() {
+	mkdir -p dest/.snapshot
+	start_broker
+	put 1 5
+	back_up
+	restores 1 5
+}
+
+# The stand-in for rclone holds each upload until the file "fail" exists.
+a_hanging_upload_shows_progress_and_is_not_repeated_for_a_stop() {
+	mkdir bin
+	cat >bin/rclone <<-'END'
+		#!/bin/sh
+		case $* in *copyto*) ;; *) exit 0 ;; esac
+		echo upload >>uploads
+		until [ -e fail ]; do sleep 0.05; done
+		exit 1
+	END
+	chmod +x bin/rclone
+	start_broker
+	put 1 5
+	PATH=$PWD/bin:$PATH dest=rclone:remote:path launch_writer --timeout 1h
+	eventually test -e uploads
+	grep -q 'copied_bytes=0&total_bytes=500' reports
+	logged_once 'beginning the first copy'
+	move_monotonic $((2 * hour))
+	kill "$writer"
+	touch fail
+	writer_exits 7
+	[ "$(wc -l <uploads)" -eq 1 ]
+}
+
+check a_single_copy_warns_of_a_name_that_looks_remote
+check_if can_obey_modes 'root cannot give up its rights' an_unreadable_configuration_makes_the_backup_late
+check a_file_server_may_show_its_snapshots
+check a_hanging_upload_shows_progress_and_is_not_repeated_for_a_stop
+finish
