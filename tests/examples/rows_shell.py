@@ -99,6 +99,7 @@ ROWS = [
 ]
 
 EXEMPT = {
+    Session("logbroker-backup.7", "logbroker dump"): "tests/vm/backup.sh runs it, and the row salvage has the mishaps",
     Display("logbroker-performance.7", "GB a day"): "a table of figures",
     Session(TOOL, "| cmp - access.log"): "a comparison, which fails if a record is missing",
     Session(TOOL, "tail -n 100"): "shows an option to a person at a terminal",
