@@ -153,14 +153,15 @@ class LostMachine(Drill):
         feeder.start()
         for _ in range(3):
             saved = {name: self.list_saved(name) for name in self.consumers}
-            type_commands("example")
+            self.back_up()
+        self.end_backups()
         handled = {name: set(self.handled(name)) for name in self.consumers}
         is_over.set()
         feeder.join()
         self.await_records(self.append(20))
         owners = self.list_owners()
         self.lose_machine()
-        type_commands("restore")
+        self.restore()
         if self.list_owners() != owners:
             raise Failure("the restore has changed an owner")
         case.broker.start()
@@ -171,6 +172,20 @@ class LostMachine(Drill):
             if not saved[name] or not saved[name] <= restored:
                 raise Failure(f"the backup lacks records that {name} had saved before it")
             self.check_handled(name, owed=restored - handled[name] | new, done=saved[name])
+
+    def back_up(self) -> None:
+        type_commands("example")
+
+    def end_backups(self) -> None:
+        pass
+
+    def fail_last_backup(self) -> None:
+        """It fails after it has copied positions that are beyond the end of the previous one."""
+        with suppress(Failure):
+            self.back_up()
+
+    def restore(self) -> None:
+        type_commands("restore")
 
     @staticmethod
     def install() -> None:
@@ -197,16 +212,72 @@ class LostMachine(Drill):
         return {find_numbers(record["payload"].encode())[0] for record in records if record["offset"] < ends[record["partition"]]}
 
     def lose_machine(self) -> None:
-        """A last backup fails after it has copied positions that are beyond the end of the previous one."""
         self.case.broker.signal_all(signal.SIGSTOP)
         self.case.broker.signal_all(signal.SIGKILL)
         self.case.broker.await_end()
         self.end_consumers(signal.SIGKILL)
-        with suppress(Failure):
-            type_commands("example")
+        self.fail_last_backup()
         shutil.rmtree(self.case.broker.data)
         self.case.broker.data.mkdir()
         run("mount", "-t", "tmpfs", "none", "/var/lib")
+
+
+def await_points(case: Case, count: int) -> None:
+    """Waits until the continuous backup has so many more points."""
+    def count_points() -> int:
+        if case.has_ended():
+            raise Failure("the backup has ended")
+        return len(list(Path("copy").rglob("*.point")))
+
+    goal = count_points() + count
+    require(lambda: count_points() >= goal, "the backup's points")
+
+
+class ContinuousLostMachine(LostMachine):
+    consumers = {name: CONSUMERS[name] for name in ("mailer", "forward/events.pos")}
+
+    def back_up(self) -> None:
+        """The first of the points may have begun before this call, and the third may be unfinished."""
+        if not self.case.processes:
+            self.case.start()
+        await_points(self.case, 3)
+
+    def end_backups(self) -> None:
+        self.case.processes[0].kill()
+        self.case.processes[0].wait()
+
+    def fail_last_backup(self) -> None:
+        pass
+
+    def restore(self) -> None:
+        """systemd would make the directory and the link."""
+        Path("/var/lib/private").mkdir()
+        super().restore()
+        type_commands("place-positions")
+        Path("/var/lib/forward").symlink_to("private/forward")
+
+
+class InterruptedBackup(Drill):
+    """Ctrl-C ends the backup, and a broker serves all records from the restored directory."""
+
+    def begin(self, case: Case) -> None:
+        super().begin(case)
+        self.append(5)
+        backup = case.start()
+        require(lambda: any(Path("copy").rglob("*.point")) or case.has_ended(), "the first point")
+        self.append(5)
+        records = sorted(case.broker.read("events"))
+        backup.send_signal(signal.SIGINT)
+        if backup.wait() != 0:
+            raise Failure(f"the backup has ended with {backup.returncode}")
+        case.broker.signal_all(signal.SIGKILL)
+        case.broker.await_end()
+        shutil.rmtree(case.broker.data)
+        type_commands("restore")
+        shutil.move("restored", case.broker.data)
+        case.broker.start()
+        if sorted(case.broker.read("events")) != records:
+            raise Failure("the restored records differ")
 
 
 class Generations(Drill):
@@ -342,6 +413,16 @@ ROWS = [
     Row("lost-machine", BACKUP, LostMachine(), expect(drill=SURVIVES), files=PROGRAMS | {"restore": RESTORE},
         edits=PROGRAM_EDITS | BACKUP_EDITS | {"mailer forward": "mailer forward audit"},
         topic="orders", partitions=6, needs=("node",)),
+    Row("continuous", Session(BACKUPS, "backup --continuous"), ContinuousLostMachine(), expect(drill=SURVIVES),
+        files={"mailer.py": PROGRAMS["mailer.py"], "restore": Commands(BACKUPS, "--positions /root/positions"),
+               "place-positions": Commands(BACKUPS, "cp -a /root/positions")},
+        edits={"logbroker backup": "exec logbroker backup --every 50ms --checkpoint /var/lib/mailer --checkpoint /var/lib/forward",
+               "~/": "", "/root/": "", "/mnt/nas/logbroker/first": "copy", "rclone:vault:first": "copy",
+               "/var/lib/logbroker": "disk/data", " -o logbroker -g logbroker": "", "sync && ": ""},
+        command=". ./example", topic="orders", partitions=6),
+    Row("readme-backup", Session("README.md", "backup --continuous"), InterruptedBackup(), expect(drill=SURVIVES),
+        files={"restore": Session("README.md", "logbroker restore")}, edits={"sudo": "exec", "/mnt/nas/logbroker/first": "copy"},
+        command=". ./example"),
     Row("generations", BACKUP, Generations(), expect(drill=SURVIVES), files={"restore": RESTORE},
         edits=GENERATION_EDITS, topic="orders", partitions=2),
     Row("full-destination", BACKUP, FullDestination(), expect(drill=SURVIVES), files={"restore": RESTORE},
