@@ -83,6 +83,126 @@ a_missing_point_before_an_unfinished_round_fails_the_restore() {
 	said "the latest time that works is $(time_of "$first")"
 }
 
+an_empty_machine_is_refused_if_the_disk_is_mounted_late() {
+	mkdir disk
+	dest=disk/dest
+	start_broker
+	put 1 15
+	back_up
+	stop_broker
+	rm -r data state
+	mv disk away
+	start_broker
+	launch_writer --every 1h
+	logs 'is unavailable'
+	mv away disk
+	stop_writer 8
+	restores 1 15
+}
+
+a_folder_expires_while_the_destination_takes_no_piece() {
+	obey_modes
+	start_broker
+	start_writer
+	pass $((7 * day))
+	await_folder 2
+	chmod a-w dest/000002-*/*
+	put 1 5
+	logs 'is unavailable'
+	pass $((7 * day))
+	logs 'deleted the expired folder 000001'
+	chmod u+w dest/000002-*/*
+	stop_writer
+	restores 1 5
+}
+
+records_that_a_trim_removes_during_an_outage_are_named() {
+	obey_modes
+	start_broker
+	put 1 5
+	back_up
+	put 6 35
+	chmod a-w state
+	launch_writer
+	logs 'is unavailable'
+	exits 0 trim --all --apply t
+	await_rounds
+	chmod u+w state
+	await_rounds
+	logged_once 'missed the offsets 5 to 34'
+}
+
+a_repaired_log_does_not_wait_for_unreadable_positions() {
+	back_up_around_a_repair
+	stop_broker
+	rm $first_segment
+	exits 6 repair --apply data
+	start_broker
+	put 26 40
+	launch_writer --checkpoint missing
+	eventually compgen -G 'dest/000003-*/*/*.late' >/dev/null
+	restore 7
+	holds 21 40
+}
+
+a_new_folder_that_has_lost_a_piece_gets_no_point() {
+	start_broker
+	put 1 15
+	start_writer --every 50ms
+	flip $first_segment 250
+	pass $((7 * day))
+	logs 'new folder waits'
+	rm "$(pieces 2 | sed -n 1p)"
+	flip $first_segment 250
+	pass $minute
+	logs 'missing or short'
+	has_status 1 has_point 2
+}
+
+a_time_in_a_missing_piece_gives_a_warning() {
+	local lost
+	start_broker
+	put 1 5
+	back_up
+	put 6 10
+	back_up
+	lost=$(grep -vxF "$(pieces | sed -n 1p)" <(pieces))
+	back_up
+	xargs rm <<<"$lost"
+	restores 1 5 --at "$(time_of "$lost")"
+	said 'piece 2 .* is missing'
+}
+
+a_broken_folder_stays_if_its_successor_lacks_a_log() {
+	start_broker
+	put 1 5
+	back_up
+	back_up
+	stop_broker
+	rm "$(last_piece)" $first_segment
+	start_broker
+	launch_writer
+	await_rounds
+	pass $((2 * minute))
+	stop_writer 7
+	stop_broker
+	exits 6 repair --apply data
+	start_broker
+	start_writer
+	pass $((7 * day))
+	await_folder 3
+	pass $((7 * day))
+	logs 'deleted the expired folder 000002'
+	has_point 1
+}
+
+check an_empty_machine_is_refused_if_the_disk_is_mounted_late
+check_if can_obey_modes 'root cannot give up its rights' a_folder_expires_while_the_destination_takes_no_piece \
+    records_that_a_trim_removes_during_an_outage_are_named
+check a_repaired_log_does_not_wait_for_unreadable_positions
+check a_new_folder_that_has_lost_a_piece_gets_no_point
+check a_time_in_a_missing_piece_gives_a_warning
+check a_broken_folder_stays_if_its_successor_lacks_a_log
 check records_after_a_gap_keep_their_offsets
 check a_folder_from_before_a_repair_stays_after_a_restart
 check a_running_writer_follows_removed_position_files

@@ -8,25 +8,29 @@
 #include "client/shared/tool.h"
 #include "client/tool/continuous/rclone.h"
 
+void
+expiry_note_replaced(struct state *state)
+{
+	for (size_t i = 0; i < state->retired_count; i++)
+		if (state->retired[i].replaced_ms == -1 && state->retired[i].folder.number < state->current.folder.number)
+			state->retired[i].replaced_ms = state_now_ms(state);
+}
+
 bool
-expiry_choose(struct expiry *expiry, struct state *state, int64_t keep_ms)
+expiry_choose(struct expiry *expiry, const struct state *state, int64_t keep_ms)
 {
 	int64_t now_ms = state_now_ms(state);
-	bool found = false;
 
-	for (size_t i = state->retired_count; i > 0; i--) {
-		struct retired *old = &state->retired[i - 1];
+	for (size_t i = 0; expiry->child == 0 && i < state->retired_count; i++) {
+		const struct retired *old = &state->retired[i];
+		bool has_expired = !old->is_kept && old->replaced_ms != -1 && now_ms - old->replaced_ms >= keep_ms;
 
-		if (old->is_kept || old->folder.number > state->current.folder.number)
-			continue;
-		if (old->replaced_ms == -1)
-			old->replaced_ms = now_ms;
-		if (expiry->child == 0 && now_ms - old->replaced_ms >= keep_ms && now_ms >= old->retry_ms) {
-			expiry->index = i - 1;
-			found = true;
+		if (has_expired && now_ms >= old->retry_ms) {
+			expiry->index = i;
+			return true;
 		}
 	}
-	return found;
+	return false;
 }
 
 static void

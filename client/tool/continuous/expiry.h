@@ -12,8 +12,11 @@ struct expiry {
 	size_t index;	/* of its folder in state->retired */
 };
 
-/* Call this only after a round that left nothing late. Returns true if expiry_start has a folder to delete. */
-bool expiry_choose(struct expiry *expiry, struct state *state, int64_t keep_ms);
+/* Call this after a round that left nothing late. --keep then begins to count for the earlier folders. */
+void expiry_note_replaced(struct state *state);
+
+/* Returns true if expiry_start has a folder to delete. */
+bool expiry_choose(struct expiry *expiry, const struct state *state, int64_t keep_ms);
 void expiry_start(struct expiry *expiry, struct state *state, const struct remote *remote);
 
 /* Takes the result of a child that has ended. With `stop`, it first kills a running one. */

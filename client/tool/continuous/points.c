@@ -140,6 +140,17 @@ keep_history(struct labels *pieces, const struct label *last)
 	return wanted.number;
 }
 
+/* `gap` follows the chosen point, so its predecessor exists. */
+static void
+warn_of_gap(const struct points_plan *plan, int64_t gap, int64_t at_ms)
+{
+	const struct labels *pieces = &plan->pieces;
+
+	if (pieces->items[array_seek(pieces->items, pieces->count, sizeof(struct label), gap) - 1].time_ms <= at_ms)
+		tool_say("piece %" PRId64 " of the folder %s is missing, and may have been a point closer to --at", gap,
+		    label_format(&plan->folder).text);
+}
+
 int
 points_choose(const struct remote *remote, const struct labels *folders, const struct points_wish *wish, struct points_plan *plan)
 {
@@ -161,6 +172,8 @@ points_choose(const struct remote *remote, const struct labels *folders, const s
 	if (!is_named && (find_twins(&plan->pieces, 1) <= needed || find_twins(folders, plan->folder.number) != INT64_MAX))
 		return report_writers(remote, folders, plan->folder.number);
 	gap = find_gap(&plan->pieces);
+	if (wish->at_ms > best.time_ms && gap > best.number && gap < highest)
+		warn_of_gap(plan, gap, wish->at_ms);
 	plan->ends_folder = best.number == highest;
 	plan->missing = gap < needed ? gap : keep_history(&plan->pieces, &best);
 	return TOOL_DONE;

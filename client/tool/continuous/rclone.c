@@ -1,7 +1,6 @@
 /* See rclone.h. */
 #include "client/tool/continuous/rclone.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -13,6 +12,7 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
+#include "worker/storage/file.h"
 
 /*
  * With rclone's defaults, a silent server holds a call for 15 minutes, and a mistyped bucket is created. With a read-only
@@ -50,6 +50,15 @@ rclone_open_buffer(void)
 	return stream;
 }
 
+int64_t
+rclone_date_config(void)
+{
+	const char *path = getenv("RCLONE_CONFIG");
+	struct stat st;
+
+	return path != NULL && stat(path, &st) == 0 ? file_modified_ns(&st) : 0;
+}
+
 pid_t
 rclone_fork(void)
 {
@@ -78,23 +87,24 @@ execute_command(const char *const *arguments, FILE *const streams[3])
 	_exit(TOOL_INTERNAL);
 }
 
-/* Takes the first error, which has the cause, or else the last message. Leaves out the date. Indented lines only continue one. */
+/* Takes the first error, which has the cause, or else the last message. A line without a date continues a message. */
 static void
 read_message(FILE *errors)
 {
-	char *line = NULL;
-	size_t capacity = 0;
+	char line[sizeof(message)];
 
-	snprintf(message, sizeof(message), "rclone ended without a message");
+	snprintf(message, sizeof(message), "rclone:");
 	rewind(errors);
-	while (strncmp(message, "rclone: ERROR", strlen("rclone: ERROR")) != 0 && getline(&line, &capacity, errors) != -1) {
+	while (fgets(line, sizeof(line), errors) != NULL) {
+		size_t used;
 		int date = 0;
 
 		sscanf(line, "%*4d/%*2d/%*2d %*2d:%*2d:%*2d %n", &date);
-		if (!isspace((unsigned char)line[0]))
-			snprintf(message, sizeof(message), "rclone: %.*s", (int)strcspn(line + date, "\r\n\033"), line + date);
+		if (date > 0 && strncmp(message, "rclone: ERROR", strlen("rclone: ERROR")) == 0)
+			return;
+		used = date > 0 ? strlen("rclone:") : strlen(message);
+		snprintf(message + used, sizeof(message) - used, " %.*s", (int)strcspn(line + date, "\r\n\033"), line + date);
 	}
-	free(line);
 }
 
 static int
@@ -106,6 +116,8 @@ await_exit(pid_t pid, FILE *errors)
 		if (errno != EINTR)
 			return note_failure();
 	read_message(errors);
+	if (WIFSIGNALED(status))
+		snprintf(message, sizeof(message), "rclone was ended by signal %d", WTERMSIG(status));
 	return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 

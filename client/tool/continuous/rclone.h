@@ -2,6 +2,7 @@
 #ifndef CLIENT_RCLONE_H
 #define CLIENT_RCLONE_H
 
+#include <stdint.h>
 #include <stdio.h>
 #include <sys/types.h>
 
@@ -18,6 +19,9 @@ const char *rclone_explain(void);
 
 /* Opens an empty file in memory. Returns NULL on failure, which rclone_explain describes. */
 FILE *rclone_open_buffer(void);
+
+/* Returns the modification time of the file that RCLONE_CONFIG names, in nanoseconds, or 0. */
+int64_t rclone_date_config(void);
 
 /* Like fork. The child dies with its parent, and a terminal's Ctrl-C does not reach it. */
 pid_t rclone_fork(void);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -173,13 +174,15 @@ pack_logs(const struct round *round, struct series *series, const struct track_j
 }
 
 static enum label_kind
-choose_kind(const struct round_piece *piece)
+choose_kind(const struct round *round, const struct round_piece *piece)
 {
+	bool lacks_records = strcmp(piece->lacks, round->lacks) != 0;
+
 	if (piece->is_full || (piece->must_wait && piece->is_patient))
 		return LABEL_PART;
 	if (piece->lacks[0] == '\0')
 		return LABEL_POINT;
-	return piece->may_be_late ? LABEL_LATE : LABEL_PART;
+	return (lacks_records ? piece->may_lack_records : piece->may_lack_files) ? LABEL_LATE : LABEL_PART;
 }
 
 static void
@@ -193,8 +196,7 @@ static int
 write_piece(const struct round *round, struct state *state, struct series *series, struct round_piece *piece)
 {
 	struct pack pack = { .folder = &state->directory, .temporary = STATE_PIECE_TEMPORARY_NAME };
-	const struct track_job job = { &round->data, &pack, piece->limit_bytes, open_text(&piece->lacks),
-		.reports_missed = series->first_point_ms != -1 };
+	const struct track_job job = { &round->data, &pack, piece->limit_bytes, open_text(&piece->lacks) };
 	bool is_new_point;
 
 	if (job.lacks == NULL)
@@ -204,13 +206,24 @@ write_piece(const struct round *round, struct state *state, struct series *serie
 	fileset_pack_changes(&series->sent, &round->files, &pack);
 	if (!close_text(job.lacks, &piece->lacks))
 		pack.error = ENOMEM;
-	piece->kind = pack.error == 0 ? choose_kind(piece) : LABEL_PART;
+	piece->kind = pack.error == 0 ? choose_kind(round, piece) : LABEL_PART;
 	is_new_point = piece->kind != LABEL_PART && (piece->needs_point || piece->kind != series->last.kind);
 	if (pack.raw_bytes == 0 && pack.error == 0 && !is_new_point)
 		return TOOL_DONE;
 	pack_text(&pack, PACK_LACKS, piece->lacks);
 	pack_text(&pack, PACK_NOTICES, round->notices);
 	return state_add_piece(state, series, &pack, piece->kind, round->wall_ms);
+}
+
+/* This follows a success, which may end a muted outage. */
+static void
+report_missed(const struct series *series, const struct track *before)
+{
+	tool_mute(false);
+	for (size_t i = 0; i < series->count; i++)
+		if (before[i].at.start != -1 && before[i].at.end < series->tracks[i].at.start)
+			tool_say("%s: the backup has missed the offsets %" PRId64 " to %" PRId64 ": retention or trim removed them "
+			    "first", before[i].name, before[i].at.end, series->tracks[i].at.start - 1);
 }
 
 int
@@ -232,6 +245,8 @@ round_make_piece(const struct round *round, struct state *state, struct series *
 		for (size_t i = 0; i < series->count; i++)
 			series->tracks[i] = before[i];
 		fileset_clear(&series->sent);
+	} else if (series == &state->current) {
+		report_missed(series, before);
 	}
 	free(before);
 	return result;

@@ -30,12 +30,12 @@ struct round_census {
 
 struct round_census round_compare(const struct round *round, const struct series *series);
 
-/* The caller sets the first four members, zeroes the rest, and frees `lacks`. */
+/* The caller sets the first group of members, zeroes the rest, and frees `lacks`. */
 struct round_piece {
 	int64_t limit_bytes;
 	bool is_patient;	/* make no point while it must wait */
 	bool waits_for_trim;	/* it must also wait if a trim has overtaken the copy since the round began */
-	bool may_be_late;	/* otherwise a point lacks nothing */
+	bool may_lack_records, may_lack_files;	/* in a late point */
 	bool needs_point;	/* also without a change */
 
 	bool is_full;		/* the round needs another piece */

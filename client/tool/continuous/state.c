@@ -102,13 +102,27 @@ state_retire(struct state *state, struct series *series)
 	return TOOL_DONE;
 }
 
+/* A late point may replace a broken folder. If a repair then gives up what it lacks, only the earlier folders have that. */
+static void
+keep_retired(struct state *state)
+{
+	tool_say("the folder %s begins with a late point, so the earlier folders do not expire; delete them yourself when you no "
+	    "longer need them", label_format(&state->next.folder).text);
+	for (size_t i = 0; i < state->retired_count; i++)
+		state->retired[i].is_kept = true;
+}
+
 int
 state_promote_next(struct state *state)
 {
+	bool was_broken = state->current.is_broken;
+
 	if (!label_is_point(&state->next.last) || state->next.is_pending)
 		return TOOL_DONE;
 	if (state_retire(state, &state->current) != TOOL_DONE)
 		return TOOL_INTERNAL;
+	if (was_broken && state->next.last.kind == LABEL_LATE)
+		keep_retired(state);
 	state->current = state->next;
 	state->next = (struct series){ 0 };
 	return TOOL_DONE;

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "client/shared/tool.h"
 #include "common/clock.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/segment.h"
@@ -157,9 +156,6 @@ begin_copy(struct visit *v)
 	struct track *track = v->track;
 	int64_t start = v->manifest.log_start;
 
-	if (v->job->reports_missed && track->at.start != -1 && track->at.end < start)
-		tool_say("%s: the backup has missed the offsets %" PRId64 " to %" PRId64 ": retention or trim removed them first",
-		    track->name, track->at.end, start - 1);
 	memcpy(track->identity, v->manifest.identity, MANIFEST_IDENTITY_BYTES);
 	track->at = (struct track_place){ .format = v->manifest.format, .start = start, .base = start, .end = start,
 		.index_base = start };

@@ -39,7 +39,6 @@ struct track_job {
 	struct pack *pack;
 	int64_t limit_bytes;	/* of the piece; one record or one index may exceed it */
 	FILE *lacks;		/* receives a line for each of the last three results */
-	bool reports_missed;	/* report records that were removed before they were copied */
 };
 
 /* Only reads. Adds the size of the log to *log_bytes. */

@@ -5,6 +5,7 @@
 
 #include "client/shared/tool.h"
 #include "client/tool/continuous/audit.h"
+#include "client/tool/continuous/rclone.h"
 
 enum { PIECE_MIN_BYTES = 1 << 20, PIECE_MAX_BYTES = 32 << 20, PIECE_MS = 3000 };
 
@@ -27,12 +28,14 @@ sum_destination(const struct upload *u)
 	return crc32c(u->remote.name, strlen(u->remote.name));
 }
 
-/* Returns why a starting writer must not use the destination, or NULL. */
+/* Returns why the writer must not use the destination, or NULL. A disk with a backup may be mounted after a first start. */
 static const char *
 find_refusal(const struct upload *u, const struct audit *audit)
 {
 	if (!audit->has_own && !has_confirmed_piece(u->state))
 		return audit->has_others ? "is not empty, and --state has no record of it" : NULL;
+	if (u->was_accepted)
+		return NULL;
 	if (!audit->has_own && (audit->foreign.number > 0 || u->state->destination_sum != sum_destination(u)))
 		return "is not the destination that --state belongs to, so check its spelling";
 	return audit->is_ahead ? "has newer pieces than --state knows, as after this machine was cloned or rolled back" : NULL;
@@ -79,9 +82,10 @@ audit_destination(struct upload *u)
 	int result;
 
 	u->is_checked = false;
+	u->config_ns = rclone_date_config();
 	trouble_begin_attempt(&u->outage);
 	result = audit_run(&audit, u->state, &u->remote);
-	refusal = result == TOOL_DONE && !u->was_accepted ? find_refusal(u, &audit) : NULL;
+	refusal = result == TOOL_DONE ? find_refusal(u, &audit) : NULL;
 	if (result == TOOL_DONE && refusal == NULL && !audit.has_own && has_confirmed_piece(u->state)) {
 		tool_say("%s has no folder of this backup; mount its disk. If the backup is lost, begin again with a new --state",
 		    u->remote.name);
@@ -114,7 +118,7 @@ send_piece(struct upload *u, struct series *series)
 	tool_mute(false);
 	if (result != TOOL_DONE) {
 		/* A directory also refuses a piece if its folder is lost, which only an audit finds. */
-		u->is_checked = u->remote.rclone != NULL;
+		u->is_checked = u->remote.rclone != NULL && has_confirmed_piece(u->state);
 		return result;
 	}
 	if (!u->has_uploaded || u->outage.is_on)
@@ -125,16 +129,30 @@ send_piece(struct upload *u, struct series *series)
 	return TOOL_DONE;
 }
 
+/* A new folder's first point makes it the one that a restore reads. An edit of rclone's file may have changed the password. */
+static bool
+must_audit_first(const struct upload *u)
+{
+	return !u->is_checked || label_is_point(&u->state->next.last) || u->config_ns != rclone_date_config();
+}
+
+bool
+upload_is_whole(struct upload *u)
+{
+	if (u->has_rival || audit_destination(u) != TOOL_DONE)
+		return false;
+	return !u->has_rival && !u->state->current.is_broken;
+}
+
 int
 upload_settle(struct upload *u)
 {
 	struct state *state = u->state;
-	int result = u->is_checked ? TOOL_DONE : audit_destination(u);
+	int result = must_audit_first(u) ? audit_destination(u) : TOOL_DONE;
 
 	if (result == TOOL_DONE && (state->current.is_pending || state->next.is_pending))
 		result = send_piece(u, state->current.is_pending ? &state->current : &state->next);
-	/* A new folder is checked before it replaces the current one. */
-	if (result == TOOL_DONE && (state_now_ms(state) >= u->audit_ms || label_is_point(&state->next.last)))
+	if (result == TOOL_DONE && state_now_ms(state) >= u->audit_ms)
 		result = audit_destination(u);
 	if (result == TOOL_DONE)
 		result = state_promote_next(state);

@@ -11,7 +11,8 @@ struct upload {
 	struct remote remote;
 	struct trouble outage;
 	int64_t piece_bytes;	/* what the link carries in about three seconds */
-	int64_t audit_ms;	/* when the next audit is due; the owner may set it to 0 */
+	int64_t audit_ms;	/* when the next audit is due */
+	int64_t config_ns;	/* rclone_date_config at the last audit */
 	bool was_accepted;	/* an audit of this run has found the right destination */
 	bool is_checked;	/* it may upload before the next audit */
 	bool has_uploaded;	/* in this run */
@@ -26,5 +27,8 @@ int upload_init(struct upload *upload, struct state *state, const char *destinat
  * TOOL_RANGE: the destination does not belong to the state. Other errors may pass.
  */
 int upload_settle(struct upload *upload);
+
+/* Audits now. Returns true if the current folder has all its confirmed pieces, and no other writer. */
+bool upload_is_whole(struct upload *upload);
 
 #endif

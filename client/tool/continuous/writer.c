@@ -35,6 +35,7 @@ struct writer {
 	int64_t stop_ms;		/* the last round begins no piece after this; 0: it is not the last round */
 	int64_t announced_folder;	/* the number of the last one that was logged as up to date; 0: it was late since */
 	char *lacks, *next_lacks, *notices;	/* the lines that were logged last */
+	bool next_has_waited;
 	bool knows_old_broker;
 };
 
@@ -138,7 +139,8 @@ is_next_due(const struct writer *w)
 static bool
 advance_next(struct writer *w)
 {
-	struct round_piece piece = { .is_patient = is_patient(w), .waits_for_trim = is_waiting(w) };
+	struct round_piece piece = { .is_patient = is_patient(w), .waits_for_trim = !w->next_has_waited,
+		.may_lack_files = w->state.current.is_kept };
 	bool is_sent;
 
 	if (w->state.next.folder.number == 0 || w->upload.has_rival || read_clock(w) < w->next_pause_end_ms)
@@ -147,6 +149,7 @@ advance_next(struct writer *w)
 	if (is_sent && piece.has_other_log && w->state.next.folder.number > 0) {
 		state_retire(&w->state, &w->state.next);
 	} else if (is_sent && !piece.is_full) {
+		w->next_has_waited = piece.must_wait;
 		trouble_log_changes("the new folder waits, and the current one stays: ", piece.lacks, &w->next_lacks);
 		if (piece.kind == LABEL_PART && !(piece.must_wait && piece.is_patient))
 			w->next_pause_end_ms = read_clock(w) + (int64_t)DAMAGE_PAUSE_ROUNDS * w->options->every_ms;
@@ -155,46 +158,36 @@ advance_next(struct writer *w)
 	return is_sent && piece.is_full;
 }
 
-/* Begins a folder or deletes one, after a round that left nothing late. An audit must first find the current folder whole. */
-static int
-renew_folders(struct writer *w)
+/*
+ * Begins a folder or deletes one, if the current one is whole and not late. A deletion does not wait for the end of an outage,
+ * because a full destination needs its room.
+ */
+static void
+renew_folders(struct writer *w, bool was_good_round)
 {
-	bool must_delete = expiry_choose(&w->expiry, &w->state, w->options->keep_ms);
-	int result;
+	const struct series *current = &w->state.current;
+	bool only_upload_fails = w->upload.outage.is_on && current->last.kind != LABEL_LATE && !current->is_broken;
+	bool must_delete = (was_good_round || only_upload_fails) && expiry_choose(&w->expiry, &w->state, w->options->keep_ms);
+	bool must_begin = was_good_round && is_next_due(w);
 
-	if (!must_delete && !is_next_due(w))
-		return TOOL_DONE;
-	w->upload.audit_ms = 0;
-	result = upload_settle(&w->upload);
-	if (result != TOOL_DONE || w->upload.has_rival || w->state.current.is_broken)
-		return result;
+	if ((!must_delete && !must_begin) || !upload_is_whole(&w->upload))
+		return;
 	if (must_delete)
 		expiry_start(&w->expiry, &w->state, &w->upload.remote);
-	if (is_next_due(w))
+	if (must_begin)
 		begin_next(w);
-	return TOOL_DONE;
 }
 
 /* ---- a round ---- */
 
-/* Earlier folders that no complete one has replaced may have the only good copy, too. */
 static void
-keep_folders(struct writer *w)
+keep_current(struct writer *w)
 {
-	struct state *state = &w->state;
-
 	tool_say("some logs do not continue their copies, as after a repair. The folder %s in %s keeps the old records, and does "
-	    "not expire; delete it yourself when you no longer need them", label_format(&state->current.folder).text,
+	    "not expire; delete it yourself when you no longer need them", label_format(&w->state.current.folder).text,
 	    w->upload.remote.name);
-	state->current.is_kept = true;
-	for (size_t i = 0; i < state->retired_count; i++) {
-		struct retired *old = &state->retired[i];
-
-		if (old->replaced_ms == -1 && !old->is_kept) {
-			tool_say("the same holds for the folder %s", label_format(&old->folder).text);
-			old->is_kept = true;
-		}
-	}
+	w->state.current.is_kept = true;
+	w->next_pause_end_ms = 0;
 }
 
 /* A broker has no identity of its own. It is the same one if one of its logs continues the copy. */
@@ -218,7 +211,7 @@ check_logs(struct writer *w)
 		return TOOL_BUSY;
 	}
 	if (census.other > 0 && !current->is_kept)
-		keep_folders(w);
+		keep_current(w);
 	if ((current->is_kept || current->is_broken) && w->state.next.folder.number == 0)
 		begin_next(w);
 	return TOOL_DONE;
@@ -262,8 +255,8 @@ begin_round(struct writer *w)
 static int
 advance_leader(struct writer *w, bool *has_more)
 {
-	struct round_piece piece = { .is_patient = is_patient(w), .waits_for_trim = !is_waiting(w), .may_be_late = true,
-		.needs_point = read_clock(w) >= w->point_due_ms };
+	struct round_piece piece = { .is_patient = is_patient(w), .waits_for_trim = !is_waiting(w), .may_lack_records = true,
+		.may_lack_files = true, .needs_point = read_clock(w) >= w->point_due_ms };
 	int result = send_piece(w, find_leader(w), &piece);
 
 	*has_more = result == TOOL_DONE && piece.is_full && find_leader(w)->folder.number > 0;
@@ -282,6 +275,7 @@ note_good_round(struct writer *w)
 {
 	const struct label *folder = &w->state.current.folder;
 
+	expiry_note_replaced(&w->state);
 	w->state.good_wall_ms = w->round.wall_ms;
 	w->good_ms = w->round.began_ns / CLOCK_NS_PER_MS - w->state.origin_ms;
 	if (w->announced_folder != folder->number)
@@ -323,10 +317,11 @@ static void
 use_pause(struct writer *w, int round_result, int64_t end_ms)
 {
 	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
-	int result = round_result == TOOL_DONE && !tool_stopped() ? renew_folders(w) : round_result;
-	bool has_more = (result == TOOL_DONE || result == TOOL_PARTLY) && !w->state.current.is_broken;
+	bool has_more = round_result == TOOL_DONE || round_result == TOOL_PARTLY;
 
-	while (has_more && !tool_stopped())
+	if (!tool_stopped())
+		renew_folders(w, round_result == TOOL_DONE);
+	while (has_more && !tool_stopped() && !w->state.current.is_broken)
 		has_more = advance_next(w) && read_clock(w) < end_ms;
 	folder_close(&w->round.data);
 	for (int64_t left_ms; !tool_stopped() && (left_ms = end_ms - read_clock(w)) > 0;)
