@@ -1,7 +1,8 @@
 # Benchmarks, run by hand. See README in this folder.
 noinst_PROGRAMS = %D%/probe
 %C%_probe_SOURCES = %D%/bare.c %D%/commit.c %D%/followers.c %D%/http.c %D%/io.c %D%/kafka.c %D%/load.c %D%/probe.c %D%/probe.h \
-	%D%/day.c %D%/polls.c %D%/raw.c %D%/redis.c %D%/relay.c %D%/steady.c client/tool/bench/tally.c tests/kit/wire.c
+	%D%/day.c %D%/events.c %D%/polls.c %D%/raw.c %D%/redis.c %D%/relay.c %D%/steady.c \
+	client/tool/bench/tally.c tests/kit/wire.c
 %C%_probe_LDADD = libcommon.a -lm -lpthread
 test_helpers += %D%/far_disk.so
 %C%_far_disk_so_SOURCES = %D%/far_disk.c
@@ -19,7 +20,7 @@ EXTRA_DIST += %D%/loader.py %D%/loader.sh %D%/relay.py
 EXTRA_DIST += %D%/day.sh %D%/linger.sh %D%/readers/go.mod %D%/readers/reader.go %D%/readers/reader.mjs %D%/readers/reader.py
 test_scripts += %D%/selftest.sh
 
-.PHONY: bench bench-peers
+.PHONY: bench bench-backup bench-peers
 bench_programs = logsupervisor$(EXEEXT) logworker$(EXEEXT) logbroker$(EXEEXT) %D%/probe$(EXEEXT)
 if HAVE_GATEWAY
 bench_programs += loggateway$(EXEEXT)
@@ -28,4 +29,6 @@ bench: $(bench_programs) tests/faults/wallclock.so %D%/far_disk.so client/exampl
 	@$(srcdir)/%D%/goals.sh
 bench-peers: $(bench_programs)
 	@$(srcdir)/%D%/peers.sh
-EXTRA_DIST += %D%/scrape.sh
+bench-backup: $(bench_programs)
+	@$(srcdir)/%D%/backup.sh
+EXTRA_DIST += %D%/backup.sh %D%/scrape.sh

@@ -5,16 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { COMMIT_BYTES = 8192, COMMIT_INTERVAL_US = 20000, BATCH_RECORDS_MAX = 1000 };
-
-static void
-sleep_until(int64_t due_us)
-{
-	clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &(struct timespec){ due_us / 1000000, due_us % 1000000 * 1000 }, NULL);
-}
 
 static void
 commit_page(int fd)
@@ -39,7 +32,7 @@ day_commit(const long *arguments)
 		commit_page(fd);
 		tally_add_records(&tally, 0, 1, 0);
 		tally_add_latency(&tally, (wire_now_us() - began_us) * 1000);
-		sleep_until(began_us + COMMIT_INTERVAL_US);
+		io_sleep_until(began_us + COMMIT_INTERVAL_US);
 	}
 	io_print_tally(&tally, start_us);
 }
@@ -73,7 +66,7 @@ day_stamp(const long *arguments)
 	if (batch == 0 || batch > BATCH_RECORDS_MAX)
 		errx(1, "use batches of 1 to %d records", BATCH_RECORDS_MAX);
 	for (long sent = 0; sent < count; sent += batch) {
-		sleep_until(start_us + (int64_t)sent * 1000000 / rate);
+		io_sleep_until(start_us + (int64_t)sent * 1000000 / rate);
 		send_stamped(fd, (int32_t)(random() % partitions), MIN(batch, count - sent));
 	}
 	io_print_rate("records_per_s", count, start_us);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 int
@@ -121,6 +122,12 @@ io_flush(int fd)
 {
 	if (fdatasync(fd) != 0)
 		err(1, "flush the scratch file");
+}
+
+void
+io_sleep_until(int64_t due_us)
+{
+	clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &(struct timespec){ due_us / 1000000, due_us % 1000000 * 1000 }, NULL);
 }
 
 void

@@ -129,16 +129,17 @@ figure() {
 }
 
 # show SIDE LABEL [BASELINE_SIDE [GOAL]]: a goal such as '>=0.9x' limits the ratio, and one such as '<=50' the median.
+# With $every_round, the latter limits the maximum.
 show() {
 	local values baseline=0
 	values=$(summarize "$1")
 	[ -z "${3:-}" ] || baseline=$(summarize "$3")
-	awk -v label="$2" -v unit="$unit" -v goal="${4:-}" '
+	awk -v label="$2" -v unit="$unit" -v goal="${4:-}" -v every_round="${every_round:-}" '
 	    function digits(x) { return sprintf(x >= 99.95 || x == 0 ? "%.0f" : x >= 9.995 ? "%.1f" :'\
 ' x >= 0.1 ? "%.2f" : "%.3f", x) }
 	    {
 		ratio = $4 > 0 ? $1 / $4 : 0
-		reached = goal ~ /x/ ? ratio : $1
+		reached = goal ~ /x/ ? ratio : every_round ? $3 : $1
 		limit = substr(goal, 3) + 0
 		if (goal != "")
 			goal = sprintf("%-7s %s", goal, (goal ~ /^>/ ? reached >= limit : reached <= limit) ? "met" : "missed")

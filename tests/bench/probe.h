@@ -35,6 +35,7 @@ void io_watch(int epoll_fd, int fd, int tag);	/* events have the tag in data.fd 
 int io_wait(int epoll_fd, struct epoll_event *events, int capacity);
 int io_open_scratch(int flags);			/* the file has no name */
 void io_flush(int fd);
+void io_sleep_until(int64_t due_us);		/* on the clock of wire_now_us */
 void io_print_rate(const char *name, int64_t count, int64_t start_us);
 void io_print_tally(const struct tally *tally, int64_t start_us);	/* with the names of `logbroker bench -o json` */
 
@@ -61,6 +62,11 @@ void load_run_events(const struct load *load, const long *arguments);
 void day_commit(const long *arguments);
 void day_stamp(const long *arguments);
 void day_measure_waits(const long *arguments);
+
+/* events.c */
+void events_fill(const long *arguments);
+void events_trickle(const long *arguments);
+void events_feed_backup(const long *arguments);
 
 /* polls.c: all followers are at the same place, so they send the same request. */
 enum { POLLS_PARTITIONS_MAX = 128 };

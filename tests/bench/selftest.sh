@@ -94,6 +94,7 @@ check a_line_has_median_range_ratio_and_verdict '>=5x' met
 check a_line_has_median_range_ratio_and_verdict '>=6x' missed
 check a_line_has_median_range_ratio_and_verdict '<=6x' met
 check a_line_has_median_range_ratio_and_verdict '<=6' missed
+every_round=1 check a_line_has_median_range_ratio_and_verdict '<=50' missed
 check a_run_is_refused 'needs a disk' BENCH_ROWS=forced1 BENCH_DIR=/dev/shm
 check a_run_is_refused 'needs a disk' BENCH_ROWS=local_forced BENCH_DIR=/dev/shm
 check a_run_is_refused 'unknown row' BENCH_ROWS=none
