@@ -4,6 +4,8 @@
 set -u
 # shellcheck source=tests/kit/shell.sh
 . tests/kit/shell.sh
+# shellcheck source=tests/kit/round_trip.sh
+. tests/kit/round_trip.sh
 archive=$(realpath "$1")
 sources=$PWD
 top="$scratch/with a space"
@@ -68,4 +70,5 @@ check start_names_the_newest_glibc_symbol
 check the_programs_bring_their_own_arc4random
 check man_finds_the_pages_through_path
 check a_linked_supervisor_runs_its_own_worker_and_gateway
+PATH=$top/bin:$PATH check a_continuous_backup_is_written_and_restored
 finish

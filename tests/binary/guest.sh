@@ -4,6 +4,8 @@
 set -u
 # shellcheck source=tests/kit/shell.sh
 . /shell.sh
+# shellcheck source=tests/kit/round_trip.sh
+. /round_trip.sh
 unset LOGBROKER_CONTROL
 
 unpack() {
@@ -52,7 +54,15 @@ the_configuration_in_start_keeps_records_across_a_restart() {
 	printf 'one\ntwo\n' | diff - consumed
 }
 
+# Even a minimal Debian has libzstd, for dpkg. archive.sh checks that the tool does not load it.
+the_tool_has_the_continuous_backup() {
+	unpack
+	cd ../..
+	LOGBROKER_CONTROL=control.sock a_continuous_backup_is_written_and_restored
+}
+
 check the_user_is_not_root_and_the_libraries_are_absent
 check a_temporary_broker_serves_the_python_example
 check the_configuration_in_start_keeps_records_across_a_restart
+check the_tool_has_the_continuous_backup
 finish

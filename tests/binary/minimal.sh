@@ -10,7 +10,7 @@ root=$(mktemp -d "$2/root.XXXXXX")
 trap 'rm -rf --one-file-system "$root"' EXIT
 tar -C "$root" --numeric-owner -xf "$base"
 install -m 644 "$1" "$root/archive.tar.gz"
-install -m 644 tests/kit/shell.sh tests/binary/guest.sh "$root"
+install -m 644 tests/kit/{shell,round_trip}.sh tests/binary/guest.sh "$root"
 # The namespaces keep the default ports off the host, and end all processes with the test.
 # shellcheck disable=SC2016 # the inner shell expands it
 unshare --net --pid --fork --kill-child --mount-proc="$root/proc" sh -ec \

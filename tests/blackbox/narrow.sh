@@ -7,6 +7,8 @@
 wide=$(cd "$1" && pwd) || exit
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/round_trip.sh
+. "$(dirname "$0")/../kit/round_trip.sh"
 
 # Prints the largest address space of a worker, in KiB.
 measure_addresses() {
@@ -90,4 +92,6 @@ check a_segment_is_read_and_written_past_2_gib
 check each_build_continues_the_data_of_the_other
 check a_date_after_2038_is_in_the_future
 check the_gateway_writes_and_reads
+check a_continuous_backup_is_written_and_restored logbroker "$wide/logbroker"
+check a_continuous_backup_is_written_and_restored "$wide/logbroker" logbroker
 finish

@@ -4,6 +4,8 @@
 [ "${1:-}" = filtered ] || exec "${LOGBROKER_BUILD:-$PWD}/tests/blackbox/linux_4_18" bash "$0" filtered
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/round_trip.sh
+. "$(dirname "$0")/../kit/round_trip.sh"
 
 # Prints what the given processes have open, from descriptor 3 on.
 list_descriptors() {
@@ -79,5 +81,6 @@ check records_survive_a_worker_restart file
 check records_survive_a_worker_restart mapped
 check the_supervisor_serves_health_and_metrics
 [ "${WITH_GATEWAY:-}" = no ] || check the_gateway_writes_and_reads
+[ "${WITH_ZSTD:-}" = no ] || check a_continuous_backup_is_written_and_restored
 [ -z "${GLIBC:-}" ] || check each_process_loads_the_old_c_library
 finish

@@ -87,6 +87,21 @@ quickstart_refuses_a_build_without_the_gateway() {
 	fails_with 'configured without loggateway' ./quickstart
 }
 
+# It fails later, because this build has no broker.
+quickstart_names_a_missing_libzstd_and_goes_on() {
+	make_tree
+	install -D /dev/null build/loggateway
+	printf 'with_zstd = no\nall:\n' >build/Makefile
+	fails_with 'lacks only the continuous backup; install libzstd' ./quickstart
+	grep -q '^== Starting' out.err
+}
+
+runtests_fails_without_libzstd() {
+	make_tree
+	provide_libraries libevent_core libevent_extra inih check
+	fails_with 'RHEL: libzstd-devel' ./runtests
+}
+
 runtests_fails_without_check() {
 	make_tree
 	provide_libraries libevent_core libevent_extra inih
@@ -163,6 +178,8 @@ check configure_gets '--enable-werror --with-kafka CC=' CI=true ./runtests
 check other_systems_skip_the_parts_of_debian_12
 check quickstart_names_a_missing_parser
 check quickstart_refuses_a_build_without_the_gateway
+check quickstart_names_a_missing_libzstd_and_goes_on
+check runtests_fails_without_libzstd
 check runtests_fails_without_check
 check configure_refuses_another_kernel
 check configure_refuses_another_c_library

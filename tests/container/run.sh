@@ -86,7 +86,7 @@ the_image_has_one_volume_and_three_ports() {
 }
 
 the_broker_starts_on_a_new_volume() {
-	new_volume records $data && new_volume restored $data && new_volume backup /backup || return
+	new_volume records $data && new_volume restored $data && new_volume continued $data && new_volume backup /backup || return
 	mounts=(-v "$work/records:$data" -v "$work/backup:/backup")
 	start_broker inside
 }
@@ -135,6 +135,23 @@ the_backup_restores_into_a_new_volume() {
 	inside logbroker restore /backup $data && cmp "$work"/{conf,restored}/broker.ini && start_broker inside &&
 	    expect $'one\ntwo' inside logbroker -b $address:9192 consume events &&
 	    expect three inside logbroker -b $address:9192 consume orders
+}
+
+a_second_container_writes_a_continuous_backup() {
+	local writer deadline=$((SECONDS + 120))
+	inside logbroker backup --continuous --state /backup/state /backup/pieces &
+	writer=$!
+	until compgen -G "$work/backup/pieces/*/*/*.point"; do
+		kill -0 $writer && [ $SECONDS -lt $deadline ] || return
+		sleep 0.1
+	done
+	echo last | inside logbroker -b $address:9192 produce orders && kill "$(pgrep -xo logbroker)" && wait $writer
+}
+
+the_continuous_backup_restores_into_a_new_volume() {
+	mounts[1]=$work/continued:$data
+	inside logbroker restore /backup/pieces $data && start_broker inside &&
+	    expect $'three\nlast' inside logbroker -b $address:9192 consume orders
 }
 
 the_broker_runs_as_process_1_of_a_read_only_image() {
@@ -192,6 +209,9 @@ check_image() {
 	check a_second_container_makes_a_backup
 	check sigterm_stops_the_broker_with_exit_0
 	check the_backup_restores_into_a_new_volume
+	check a_second_container_writes_a_continuous_backup
+	check sigterm_stops_the_broker_with_exit_0
+	check the_continuous_backup_restores_into_a_new_volume
 	check sigterm_stops_the_broker_with_exit_0
 
 	check a_container_for_tests_has_the_given_topics

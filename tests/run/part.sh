@@ -196,9 +196,17 @@ run_arm64() {
 	qemu-aarch64 -L /usr/aarch64-linux-gnu "build/arm64/$1"
 }
 
+# pkg-config finds only the libraries that configure demands.
+build_without_zstd() {
+	local demands=(--enable-werror) found=$PWD/build/without_zstd/pkgconfig
+	mkdir -p "$found" && cp $(pkg-config --path inih libevent{,_core,_extra}) "$found" &&
+	    configure without_zstd gcc -O0 --disable-shared PKG_CONFIG_LIBDIR="$found" && build without_zstd logbroker
+}
+
 part_portable() {
 	run portable tests/unit/portable.sh
 	build_gcc && build_i386 && run i386 run_i386
+	build_without_zstd && run without_zstd tests/blackbox/without_zstd.sh build/without_zstd
 	build_arm64 && run arm64 run_arm64 tests/unit/test_codec
 }
 
@@ -336,7 +344,8 @@ configure_oldlibc() (
 	mkdir -p build/oldlibc/source && cd build/oldlibc/source &&
 	    ln -sf "$top"/{client,common,debian,etc,man,supervisor,tests,worker,Makefile.am,configure.ac,NEWS,UPGRADING} . &&
 	    PATH=$tools/others/bin:$PATH ACLOCAL_PATH=/usr/share/aclocal autoreconf -i && cd .. || return
-	CONFIG_SHELL=/bin/sh source/configure -q --enable-werror --with-gateway --with-kafka --with-http-parser=http-parser \
+	CONFIG_SHELL=/bin/sh source/configure -q --enable-werror --with-gateway --with-kafka --with-zstd \
+	    --with-http-parser=http-parser \
 	    CC="$tools/compiler/bin/x86_64-conda-linux-gnu-gcc -B$tools/bin" CFLAGS=-O0 CPPFLAGS="-I$tools/include" \
 	    LDFLAGS="-L$tools -Wl,--dynamic-linker=$libc/ld-linux-x86-64.so.2,-rpath,$libc:$tools/compiler/lib:$tools/others/lib" \
 	    PKG_CONFIG_LIBDIR="$tools/compiler/lib/pkgconfig" INIH_CFLAGS=' ' INIH_LIBS=-linih \
@@ -344,7 +353,8 @@ configure_oldlibc() (
 )
 
 part_oldlibc() {
-	[ -e build/oldlibc/tools/installed ] || run tools tests/unit/old_tools.sh build/oldlibc/tools || return
+	[ build/oldlibc/tools/installed -nt tests/unit/old_tools.sh ] ||
+	    run tools tests/unit/old_tools.sh build/oldlibc/tools || return
 	run configure configure_oldlibc && build oldlibc all tests/blackbox/linux_4_18 || return
 	run old_kernel env LOGBROKER_BUILD="$PWD/build/oldlibc" GLIBC=2.28 tests/blackbox/old_kernel.sh
 }
