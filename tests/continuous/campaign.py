@@ -10,6 +10,7 @@ calls at which they die, and the records; the processes' timing still varies. A 
 
 import contextlib
 import fnmatch
+import math
 import os
 import random
 import re
@@ -176,7 +177,9 @@ class Campaign:
     def restore(self, *options: str) -> Restore:
         self.writer.hold()  # Otherwise the folder could expire during the restore.
         statuses = (0,) if self.confirmed else (0, 2, 4, 6, 7)  # DEST may be missing or empty.
+        self.load.appends_left = 30  # On a busy machine, each slow restore would make the next one slower.
         restore = Restore(self.load, self.writer.dest, self.case.write_mode, *options, statuses=statuses)
+        self.load.appends_left = math.inf
         self.writer.release()
         self.counts["restores"] += bool(restore.time)
         self.counts["records compared"] += sum(map(len, restore.offsets.values()))

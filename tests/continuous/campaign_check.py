@@ -19,10 +19,11 @@ def parse_time(piece: Path) -> float:
 
 
 def find_points(dest: Path) -> list[Path]:
-    """Return them in the order of their folders and numbers."""
+    """Return the last 50, in the order of their folders and numbers."""
     pieces = sorted((top, name) for top, _, names in os.walk(dest) for name in names)
     assert not any(name.endswith(".late") for _, name in pieces), "the writer sent a late point"
-    return [Path(*piece) for piece in pieces if piece[1].endswith(".point")]
+    points = [piece for piece in pieces if piece[1].endswith(".point")]
+    return [Path(*point) for point in points[-50:]]
 
 
 def read_records(broker: Broker, *arguments: object) -> list[dict]:

@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import math
 import os
 import random
 import re
@@ -33,7 +34,7 @@ def wait_for(what: str, condition: Callable[[], Any]) -> Any:  # noqa: ANN401
     deadline = time.monotonic() + 120
     while not (result := condition()):
         assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.025)
+        time.sleep(0.05)
     return result
 
 
@@ -145,6 +146,7 @@ class Load:
         self.saved = {"tool": Progress(), "library": Progress()}
         self.handled: dict[str, set[tuple[int, int]]] = {name: set() for name in self.saved}
         self.directories = {name: broker.home / name for name in self.saved}
+        self.appends_left = math.inf
         self.failures: list[Exception] = []
         for directory in self.directories.values():
             directory.mkdir()
@@ -153,7 +155,7 @@ class Load:
         self.stopping = threading.Event()
         self.threads: list[threading.Thread] = []
         self.consumers: list[subprocess.Popen[bytes]] = []
-        self.start_consumer("tool", BUILD / "logbroker", "-b", self.broker.address, "consume", "--to", "never", "--linger", "20ms",
+        self.start_consumer("tool", BUILD / "logbroker", "-b", self.broker.address, "consume", "--to", "never", "--linger", "100ms",
                             "--checkpoint", self.directories["tool"] / "position",
                             "--exec", "echo $LOGBROKER_PARTITION $LOGBROKER_OFFSET $LOGBROKER_NEXT_OFFSET", "kept")
         self.start_consumer("library", sys.executable, "-Bc", CONSUMER, self.broker.kept_url, self.directories["library"])
@@ -193,6 +195,10 @@ class Load:
 
     def produce(self, partition: Partition, chance: random.Random) -> None:
         while not self.stopping.wait(chance.uniform(0, 0.1) if chance.random() < 0.99 else 0.5):
+            self.appends_left -= 1
+            while self.appends_left < 0:
+                if self.stopping.wait(0.1):
+                    return
             # A mapped log writes appends over 2 KiB in another way.
             sizes = chance.choices([8, 60, 1100], [10, 20, 1], k=chance.randint(1, 3))
             records = [chance.randbytes(size).hex() for size in sizes]
