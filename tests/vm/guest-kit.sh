@@ -1,12 +1,12 @@
 # shellcheck shell=bash
 # Helpers for the tests in the guest. The agent ends a test at its first failing command.
 
-# await COMMAND...: repeats the command until it succeeds.
+# await COMMAND...: repeats the command until it succeeds. $patience and $pause are in seconds.
 await() {
-	local deadline=$((SECONDS + 90))
+	local deadline=$((SECONDS + ${patience:-90}))
 	until "$@"; do
 		[ $SECONDS -lt $deadline ] || { echo "error: timeout while waiting for: $*"; return 1; }
-		sleep 0.5
+		sleep "${pause:-0.5}"
 	done
 }
 
@@ -32,6 +32,14 @@ property() {
 # configure SECTION LINE: adds a line to a section of broker.ini.
 configure() {
 	sed -i "/^\[$1\]/a $2" /etc/logbroker/broker.ini
+}
+
+# print_display PAGE TEXT: prints the first display that contains TEXT, without prompts.
+print_display() {
+	sed 's/^\.Dl \(.*\)/.Bd\n\1\n.Ed/' "/vm/$1" | awk -v text="$2" '
+		/^\.Ed/ && !found && index(display, text) { printf "%s", display; found = 1 }
+		{ display = /^\.Bd/ ? "" : display $0 "\n" }
+		END { exit !found }' | sed "s/^# //; s/\\\\(aq/'/g; s/\\\\(ha/^/g; s/\\\\e/\\\\/g"
 }
 
 show_journal() {

@@ -29,12 +29,8 @@ the_tutorial_works_as_printed() {
 	rm -r /tmp/reader /backup
 }
 
-# print_operation TEXT: prints the display of logbroker-operations(7) that contains TEXT, without prompts.
 print_operation() {
-	awk -v text="$1" '
-		/^\.Ed/ && index(display, text) { printf "%s", display; found = 1; exit }
-		{ display = /^\.Bd/ ? "" : display $0 "\n" }
-		END { exit !found }' logbroker-operations.7 | sed "s/^# //; s/\\\\(aq/'/g"
+	print_display logbroker-operations.7 "$1"
 }
 
 each_order_has_one_mail() {

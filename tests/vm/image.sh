@@ -4,7 +4,7 @@ set -euo pipefail
 
 image=$1
 # The guest has no network, so this list includes the dependencies in debian/control.
-packages=systemd-sysv,dbus,curl,python3,libevent-dev,libhttp-parser2.9,libinih1,librdkafka1
+packages=systemd-sysv,dbus,curl,python3,libevent-dev,libhttp-parser2.9,libinih1,librdkafka1,libzstd1,rclone,openssh-server
 # shellcheck disable=SC2016 # apt expands the field
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
 : "${mirror:?apt knows no Debian mirror; run apt-get update}"
@@ -25,6 +25,8 @@ dpkg-deb --fsys-tarfile "$root"/linux-image-*.deb | tar xO --wildcards './boot/v
 
 rm -rf "$root"/linux-image-*.deb "$root"/var/cache/apt/{archives/*.deb,*.bin} "$root"/var/lib/apt/lists/* \
     "$root/etc/apt/sources.list" "$root/etc/resolv.conf"
+# Only the test of the backup starts the SSH server.
+rm "$root/etc/systemd/system/multi-user.target.wants/ssh.service"
 echo guest >"$root/etc/hostname"
 echo '127.0.0.1 localhost guest' >"$root/etc/hosts"
 mke2fs -q -t ext4 -d "$root" "$work/image/disk" 4G

@@ -36,12 +36,15 @@ machine_await() {
 	return 1
 }
 
+# If the file far-disk exists, the guest has it as /dev/nvme0n2.
 machine_start() {
+	local far_disk=()
 	local options='root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet mitigations=off no_timer_check'
 	options+=' systemd.wants=agent.service systemd.mask=getty.target systemd.mask=timers.target'
+	[ ! -e far-disk ] || far_disk=(-drive 'file=far-disk,format=raw,if=none,id=far' -device 'nvme-ns,drive=far,nsid=2')
 	exec 3<>agent.in 4<>agent.out
 	qemu-system-x86_64 -accel tcg -smp 1 -m 1G -nodefaults -nic none -display none -kernel kernel -append "$options" \
-	    -drive file=disk,format=raw,if=none,id=disk -device nvme,drive=disk,serial=1 \
+	    -drive file=disk,format=raw,if=none,id=disk -device nvme,drive=disk,serial=1 "${far_disk[@]}" \
 	    -chardev file,id=console,path=console.log,append=on -serial chardev:console -serial pipe:agent \
 	    -chardev file,id=acks,path=acks,append=on -serial chardev:acks </dev/null &
 	qemu=$!

@@ -7,39 +7,10 @@
 # Each test builds on the previous ones, so the first failure ends the run. The guest's files are then kept.
 set -euo pipefail
 here=$(realpath "$(dirname "$0")")
-# shellcheck source=tests/vm/machine.sh
-. "$here/machine.sh"
+# shellcheck source=tests/vm/host.sh
+. "$here/host.sh"
 
-PATH=$PATH:/usr/sbin
-image=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker/vm-$(sha256sum <"$here/image.sh" | cut -c-12)
-checks=0
 kafka_programs=()
-
-# Copies a package as first-NAME.deb, and repacks it with a higher version as next-NAME.deb.
-add_package() {
-	local name
-	name=$(dpkg-deb -f "$1" Package)
-	[[ $name != *-dbgsym ]] || return 0
-	if [ "$name" = logbroker-kafka ]; then
-		make -s -C "$(dirname "$1")" tests/kafka/{mock,logbroker-kafka}
-		kafka_programs=("$(dirname "$(realpath "$1")")"/tests/kafka/{mock,logbroker-kafka})
-	fi
-	cp "$1" "$work/first-$name.deb"
-	dpkg-deb -R "$1" "$work/$name"
-	sed -i -E 's/^Version: .*/&+next/; s/\(= [^)]*/&+next/g' "$work/$name/DEBIAN/control"
-	dpkg-deb --root-owner-group -Znone -b "$work/$name" "$work/next-$name.deb" >/dev/null
-}
-
-# check COMMAND...: runs one test, and reports a failure in Check's format.
-check() {
-	checks=$((checks + 1))
-	echo "== $SECONDS s: $*"
-	"$@" && return
-	echo "$0:${BASH_LINENO[0]}:F:vm:$*:0: see above; the guest's files are in $work"
-	guest show_journal || true
-	echo "$((100 - 100 / checks))%: Checks: $checks, Failures: 1, Errors: 0"
-	exit 1
-}
 
 count_acks() {
 	grep -c "^$1" acks
@@ -58,14 +29,17 @@ kill_during_forced_writes() {
 }
 
 : "${2:?usage: run.sh PREVIOUS PACKAGE...}"
-[ -d "$image" ] || timeout 30m "$here/image.sh" "$image"
-work=$(mktemp -d -t logbroker-vm.XXXXXX)
+prepare_work
 mapfile -t releases <"$1/versions"
 for package in "$1"/*.deb; do
 	cp "$package" "$work/previous-${package##*/}"
 done
 for package in "${@:2}"; do
 	add_package "$package"
+	if [ "$(dpkg-deb -f "$package" Package)" = logbroker-kafka ]; then
+		make -s -C "$(dirname "$package")" tests/kafka/{mock,logbroker-kafka}
+		kafka_programs=("$(dirname "$(realpath "$package")")"/tests/kafka/{mock,logbroker-kafka})
+	fi
 done
 cd "$work"
 machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here"/../../man/logbroker-{tutorial,operations}.7 ./*.deb \
