@@ -79,7 +79,7 @@ last_piece() {
 }
 
 has_point() {
-	compgen -G "dest/00000$1-*/*/*.point" >/dev/null
+	compgen -G "dest/00000$1-*/*/*.point${suffix:-}" >/dev/null
 }
 
 folders_are() {

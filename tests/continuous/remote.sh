@@ -42,6 +42,7 @@ write_two_encrypted_points() {
 	printf '[secret]\ntype = crypt\nremote = %s\nfilename_encryption = off\npassword = %s\n' \
 	    "${dest#rclone:}" "$(rclone obscure made-up)" >>rclone.conf
 	dest=rclone:secret:
+	suffix=.bin
 	start_writer --every 1h
 	put 16 25
 	stop_writer
@@ -55,7 +56,27 @@ an_encrypted_copy_needs_its_password() {
 	RCLONE_CONFIG_SECRET_PASSWORD=$(rclone obscure wrong)
 	export RCLONE_CONFIG_SECRET_PASSWORD
 	restore 6
+	said password
 	exits 8 backup --continuous --state new "$dest"
+}
+
+a_changed_password_begins_a_folder_and_keeps_the_old_one() {
+	local old
+	start_both
+	write_two_encrypted_points
+	old=$(basename "$(last_piece)" .bin)
+	put 26 30
+	RCLONE_CONFIG_SECRET_PASSWORD=$(rclone obscure changed)
+	export RCLONE_CONFIG_SECRET_PASSWORD
+	start_writer
+	logged_once 'cannot decrypt the folder'
+	await_folder 2
+	pass $((7 * day))
+	await_folder 3
+	stop_writer
+	restores 1 30
+	unset RCLONE_CONFIG_SECRET_PASSWORD
+	restores 1 25 --at "$old"
 }
 
 the_writer_outlasts_an_outage_of_the_server() {
@@ -117,7 +138,11 @@ rclone_dies_with_the_writer_and_the_upload_is_repeated() {
 remote_checks=(
 	records_and_positions_come_back_through_rclone
 	an_encrypted_copy_needs_its_password
-	the_writer_outlasts_an_outage_of_the_server
 	rclone_deletes_an_expired_folder
 	rclone_dies_with_the_writer_and_the_upload_is_repeated
+)
+# shellcheck disable=SC2034 # only the part s3 runs these, because each start of rclone is costly
+further_checks=(
+	the_writer_outlasts_an_outage_of_the_server
+	a_changed_password_begins_a_folder_and_keeps_the_old_one
 )

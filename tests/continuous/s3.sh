@@ -57,7 +57,7 @@ a_key_that_may_not_delete_keeps_the_backup_running() {
 	await_folder 2
 	pass $((7 * day))
 	logs 'was not deleted'
-	logged_once 'cannot delete'
+	logged_once 'cannot delete.*Access ?Denied'
 	await_folder 3
 	send 16 25
 	catches_up
@@ -127,7 +127,7 @@ expiry_leaves_the_versions_of_a_bucket() {
 }
 
 rclone version | sed -n '1s/^/| /p'
-for name in "${remote_checks[@]}"; do
+for name in "${remote_checks[@]}" "${further_checks[@]}"; do
 	check "$name"
 done
 check a_key_that_may_not_delete_keeps_the_backup_running

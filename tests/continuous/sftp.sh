@@ -1,5 +1,5 @@
 #!/bin/bash
-# The continuous backup through the rclone in PATH, which also is the SFTP server.
+# The continuous backup through the rclone in PATH, which also is the SFTP server. The argument "all" adds further checks.
 #
 # shellcheck disable=SC2317,SC2119 # check and await call the functions; options are optional
 set -u
@@ -43,5 +43,6 @@ has_tools() {
 	command -v rclone && ssh-keygen -q -t ed25519 -N '' -f "$scratch/key"
 }
 
-check_if has_tools 'needs rclone and ssh-keygen' "${remote_checks[@]}" a_torn_encrypted_piece_is_left_out
+[ "${1:-}" != all ] || remote_checks+=("${further_checks[@]}" a_torn_encrypted_piece_is_left_out)
+check_if has_tools 'needs rclone and ssh-keygen' "${remote_checks[@]}"
 finish

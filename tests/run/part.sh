@@ -469,7 +469,7 @@ part_btrfs() {
 	build_gcc && run btrfs tests/btrfs/run.sh
 }
 
-# The system's rclone runs first, then the one from conda-forge. make check has the former over SFTP.
+# The system's rclone runs first, then the one from conda-forge.
 part_s3() {
 	local tools=$PWD/build/s3/bin
 	[ -e "$tools/minio" ] ||
@@ -477,7 +477,8 @@ part_s3() {
 	build_gcc_tests tests/faults/wallclock.so tests/continuous/reports.so || return
 	run system env MINIO_BIN="$tools" tests/continuous/s3.sh
 	run current env PATH="$tools:$PATH" MINIO_BIN="$tools" tests/continuous/s3.sh
-	run sftp env PATH="$tools:$PATH" tests/continuous/sftp.sh
+	run sftp-system tests/continuous/sftp.sh all
+	run sftp-current env PATH="$tools:$PATH" tests/continuous/sftp.sh all
 	grep -h '^| ' "$logs"/{system,current}.log
 }
 
