@@ -38,11 +38,15 @@ records_and_positions_come_back_through_rclone() {
 	exits 8 backup --continuous --state new "$dest"
 }
 
-write_two_encrypted_points() {
+encrypt_destination() {
 	printf '[secret]\ntype = crypt\nremote = %s\nfilename_encryption = off\npassword = %s\n' \
 	    "${dest#rclone:}" "$(rclone obscure made-up)" >>rclone.conf
 	dest=rclone:secret:
 	suffix=.bin
+}
+
+write_two_encrypted_points() {
+	encrypt_destination
 	start_writer --every 1h
 	put 16 25
 	stop_writer
@@ -77,6 +81,18 @@ a_changed_password_begins_a_folder_and_keeps_the_old_one() {
 	restores 1 30
 	unset RCLONE_CONFIG_SECRET_PASSWORD
 	restores 1 25 --at "$old"
+}
+
+a_running_writer_notices_an_edited_password() {
+	start_both
+	encrypt_destination
+	start_writer --every 1h
+	sed -i "s/^password = .*/password = $(rclone obscure edited)/" rclone.conf
+	put 16 25
+	stop_writer
+	logged_once 'cannot decrypt the folder'
+	[ "$(pieces 1 | wc -l)" -eq 1 ]
+	restores 1 25
 }
 
 the_writer_outlasts_an_outage_of_the_server() {
@@ -145,4 +161,5 @@ remote_checks=(
 further_checks=(
 	the_writer_outlasts_an_outage_of_the_server
 	a_changed_password_begins_a_folder_and_keeps_the_old_one
+	a_running_writer_notices_an_edited_password
 )

@@ -469,6 +469,10 @@ part_btrfs() {
 	build_gcc && run btrfs tests/btrfs/run.sh
 }
 
+part_sftp() {
+	build_gcc_tests tests/faults/wallclock.so tests/continuous/reports.so && run sftp tests/continuous/sftp.sh
+}
+
 # The system's rclone runs first, then the one from conda-forge.
 part_s3() {
 	local tools=$PWD/build/s3/bin
