@@ -24,8 +24,9 @@ TOPICS = {"kept": 2, "sized": 2, "aged": 1, "trimmed": 2}
 PARTITIONS = [(topic, number) for topic, count in TOPICS.items() for number in range(count)]
 RETENTION = "[topic sized]\nretention_bytes = 24KiB\n[topic aged]\nretention_age = 2s\n"
 CONSUMER = """
-import logbroker, sys
-logbroker.Topic(sys.argv[1]).consumer(sys.argv[2]).run(lambda got: print(got.partition, got.offset, got.offset + 1, flush=True))
+import logbroker, os, sys
+consumer = logbroker.Topic(sys.argv[1]).consumer(sys.argv[2])
+consumer.run(lambda got: os.write(1, b"%d %d %d\\n" % (got.partition, got.offset, got.offset + 1)))  # A kill could tear a print.
 """
 Partition = tuple[str, int]
 
