@@ -172,6 +172,10 @@ more_than_20000_position_files_make_the_backup_late() {
 	diff <(ls job) <(ls "positions$PWD/job")
 }
 
+is_unsanitized() {
+	! grep -q __asan_init "$build/logbroker"
+}
+
 can_change_accounts() {
 	install -o daemon -g bin /dev/null "$scratch/owned" && unshare -m true
 }
@@ -185,5 +189,5 @@ check_if can_change_accounts 'needs root' owners_are_kept_by_name
 check a_missing_directory_makes_the_backup_late
 check_if can_obey_modes 'cannot drop the rights of root' an_unreadable_position_makes_the_backup_late
 check more_than_8_mib_of_positions_make_the_backup_late
-check more_than_20000_position_files_make_the_backup_late
+check_if is_unsanitized 'too slow with the sanitizers' more_than_20000_position_files_make_the_backup_late
 finish

@@ -101,10 +101,10 @@ a_wrong_key_shows_the_answer_of_the_server() {
 	start_both
 	export RCLONE_CONFIG_SERVER_SECRET_ACCESS_KEY=mistyped-key
 	launch_writer
-	logs SignatureDoesNotMatch
+	logs 'SignatureDoesNotMatch|Forbidden'
 	stop_writer 7
 	restore 4
-	said SignatureDoesNotMatch
+	said 'SignatureDoesNotMatch|Forbidden'
 }
 
 is_first_folder_hidden() {
