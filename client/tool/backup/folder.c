@@ -190,7 +190,7 @@ int
 folder_visit(int fd, int (*visit)(int fd, const char *name, void *context), void *context)
 {
 	struct dirent **entries;
-	int count = scandirat(fd, ".", &entries, NULL, NULL), error = 0;
+	int count = scandirat(fd, ".", &entries, NULL, alphasort), error = 0;
 
 	if (count == -1)
 		return -1;

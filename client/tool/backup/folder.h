@@ -44,7 +44,7 @@ int folder_expect_empty(const struct folder *folder, const char *allowed, const 
 bool folder_is_inside(const char *path, const char *directory);
 
 /*
- * These two return 0, or -1 with errno, and print nothing. folder_visit calls `visit` for each entry, until that
+ * These two return 0, or -1 with errno, and print nothing. folder_visit calls `visit` for each entry in order, until that
  * fails in the same way. folder_remove_tree follows no link, and accepts a missing name.
  */
 int folder_visit(int fd, int (*visit)(int fd, const char *name, void *context), void *context);

@@ -9,7 +9,7 @@ struct audit {
 	bool has_own;		/* the destination has a folder of this state */
 	bool has_others;	/* it has anything else */
 	struct label foreign;	/* a piece or folder of another writer; number 0: none */
-	bool is_ahead;		/* that writer has come further than this state */
+	bool is_ahead;		/* it has a higher number than this state knows */
 	bool current_is_broken, next_is_broken;	/* a piece is missing, has the wrong size, or has another password */
 	bool has_other_password;
 };
