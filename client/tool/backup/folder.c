@@ -225,3 +225,13 @@ folder_remove_tree(int at_fd, const char *name)
 	done = folder_visit(fd, remove_entry, NULL);
 	return file_close(fd, done) == 0 ? unlinkat(at_fd, name, AT_REMOVEDIR) : -1;
 }
+
+int
+folder_write_gently(int fd, const void *bytes, size_t size, int64_t position)
+{
+	enum { STEP_BYTES = 1024 * 1024 };
+
+	if (segment_write(fd, bytes, size, position) == -1)
+		return -1;
+	return position % STEP_BYTES + (int64_t)size >= STEP_BYTES ? fdatasync(fd) : 0;
+}

@@ -50,4 +50,7 @@ bool folder_is_inside(const char *path, const char *directory);
 int folder_visit(int fd, int (*visit)(int fd, const char *name, void *context), void *context);
 int folder_remove_tree(int at_fd, const char *name);
 
+/* Like segment_write, but flushes each MiB. One large flush would hold up the broker's forced writes on the same disk. */
+int folder_write_gently(int fd, const void *bytes, size_t size, int64_t position);
+
 #endif

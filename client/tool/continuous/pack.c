@@ -29,7 +29,7 @@ compress_bytes(struct pack *pack, const void *bytes, size_t size, ZSTD_EndDirect
 
 		if (ZSTD_isError(left))
 			pack->error = ENOMEM;
-		else if (output.pos > 0 && segment_write(pack->fd, buffer, output.pos, pack->bytes) == -1)
+		else if (output.pos > 0 && folder_write_gently(pack->fd, buffer, output.pos, pack->bytes) == -1)
 			pack->error = errno;
 		pack->bytes += (int64_t)output.pos;
 		has_more = directive == ZSTD_e_end ? left > 0 : input.pos < size;

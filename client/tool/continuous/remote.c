@@ -225,7 +225,7 @@ copy_file(int from, const struct folder *to, const char *name)
 	if (fd == -1)
 		return -1;
 	for (int64_t position = 0; (n = segment_read(from, buffer, sizeof(buffer), position)) != 0; position += n)
-		if (n == -1 || segment_write(fd, buffer, (size_t)n, position) == -1)
+		if (n == -1 || folder_write_gently(fd, buffer, (size_t)n, position) == -1)
 			return file_close(fd, -1);
 	return file_close(fd, fsync(fd));
 }
