@@ -252,9 +252,12 @@ produce_steadily() {
 
 beside_copy() {
 	start_writer
+	until [ ! -d "/proc/$writer" ] || compgen -G 'pieces/*/*/*' >/dev/null; do
+		sleep 0.05
+	done
 	"$@"
 	! compgen -G 'pieces/*/*/*.point' >/dev/null || fail 'the copy ended too early; raise BENCH_HISTORY or lower BENCH_SECONDS'
-	compgen -G 'pieces/*/*/*.part' >/dev/null || fail "the copy did not begin: $(tail -n 5 writer.log)"
+	[ -d "/proc/$writer" ] || fail "the backup failed: $(tail -n 5 writer.log)"
 	kill_tree "$writer"
 	remove_and_flush state pieces
 }
