@@ -186,7 +186,7 @@ row_cost_rclone() {
 	every_round=1 show rclone 'calls of rclone' '' '<=1'
 }
 
-# cache_files DIRECTORY
+# cache_files DIRECTORY: gives both sides the same start. The machine may drop the pages again.
 cache_files() {
 	find "$1/" -type f -exec cat {} + >/dev/null
 }
@@ -223,7 +223,7 @@ check_restored() {
 
 compare_copies() {
 	alternate 'tar: time_copy tar' 'writer: time_copy writer'
-	title "the first copy of $history_mb MB on $partitions partitions, cached, into a directory"
+	title "the first copy of $history_mb MB on $partitions partitions, into a directory"
 	figure bytes_per_s MB/s 1e6
 	show tar 'tar | zstd -1'
 	show writer 'logbroker backup' tar '>=0.5x'
@@ -321,7 +321,7 @@ compare_restores() {
 	ln -s "$prepared/pieces-$1"/{pieces,renamed} .
 	alternate 'zstd: unpack_pieces --output-dir-flat restored' "restore: restore_pieces $(($1 * 1000))" \
 	    ${2:+'joined: unpack_pieces -c'}
-	title "$(find pieces/ -type f | wc -l) cached pieces of $(du -sbB MB pieces/ | cut -f 1), with $(($1 * 1000)) events"
+	title "$(find pieces/ -type f | wc -l) pieces of $(du -sbB MB pieces/ | cut -f 1), with $(($1 * 1000)) events"
 	figure elapsed_us s 1e6
 	show zstd 'zstd -d into files'
 	[ $# -eq 1 ] || show joined '  into one file' zstd
