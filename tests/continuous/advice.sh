@@ -5,6 +5,7 @@
 set -u
 # shellcheck source=tests/continuous/kit.sh
 . "$(dirname "$0")/kit.sh"
+stand_ins=$(realpath "$(dirname "$0")/hanging")
 
 a_single_copy_warns_of_a_name_that_looks_remote() {
 	start_broker
@@ -34,20 +35,10 @@ a_file_server_may_show_its_snapshots() {
 	restores 1 5
 }
 
-# The stand-in for rclone holds each upload until the file "fail" exists.
 a_hanging_upload_shows_progress_and_is_not_repeated_for_a_stop() {
-	mkdir bin
-	cat >bin/rclone <<-'END'
-		#!/bin/sh
-		case $* in *copyto*) ;; *) exit 0 ;; esac
-		echo upload >>uploads
-		until [ -e fail ]; do sleep 0.05; done
-		exit 1
-	END
-	chmod +x bin/rclone
 	start_broker
 	put 1 5
-	PATH=$PWD/bin:$PATH dest=rclone:remote:path launch_writer --timeout 1h
+	PATH=$stand_ins:$PATH dest=rclone:remote:path launch_writer --timeout 1h
 	eventually test -e uploads
 	grep -q 'copied_bytes=0&total_bytes=500' reports
 	logged_once 'beginning the first copy'

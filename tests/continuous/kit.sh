@@ -207,7 +207,8 @@ has_reported() {
 	[ ${#lines[@]} -ge "$1" ]
 }
 
-# await_rounds [COUNT]: waits until so many further rounds have begun and ended.
+# await_rounds [COUNT]: waits until so many further rounds have begun and ended. A first copy, and each piece of a long round,
+# count as one more.
 await_rounds() {
 	eventually has_reported $(($(wc -l <reports) + ${1:-1} + 1))
 }

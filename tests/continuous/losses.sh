@@ -83,6 +83,7 @@ a_missing_point_before_an_unfinished_round_fails_the_restore() {
 	said "the latest time that works is $(time_of "$first")"
 }
 
+# The broker starts "before" or "after" the mount.
 an_empty_machine_is_refused_if_the_disk_is_mounted_late() {
 	mkdir disk
 	dest=disk/dest
@@ -92,10 +93,11 @@ an_empty_machine_is_refused_if_the_disk_is_mounted_late() {
 	stop_broker
 	rm -r data state
 	mv disk away
-	start_broker
+	[ "$1" = after ] || start_broker
 	launch_writer --every 1h
 	logs 'is unavailable'
 	mv away disk
+	[ "$1" = before ] || start_broker
 	stop_writer 8
 	restores 1 15
 }
@@ -196,7 +198,8 @@ a_broken_folder_stays_if_its_successor_lacks_a_log() {
 	has_point 1
 }
 
-check an_empty_machine_is_refused_if_the_disk_is_mounted_late
+check an_empty_machine_is_refused_if_the_disk_is_mounted_late before
+check an_empty_machine_is_refused_if_the_disk_is_mounted_late after
 check_if can_obey_modes 'root cannot give up its rights' a_folder_expires_while_the_destination_takes_no_piece \
     records_that_a_trim_removes_during_an_outage_are_named
 check a_repaired_log_does_not_wait_for_unreadable_positions

@@ -116,6 +116,8 @@ await_exit(pid_t pid, FILE *errors)
 		if (errno != EINTR)
 			return note_failure();
 	read_message(errors);
+	if (strcmp(message, "rclone:") == 0)
+		snprintf(message, sizeof(message), "rclone ended without a message");
 	if (WIFSIGNALED(status))
 		snprintf(message, sizeof(message), "rclone was ended by signal %d", WTERMSIG(status));
 	return WIFEXITED(status) ? WEXITSTATUS(status) : -1;

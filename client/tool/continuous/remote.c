@@ -344,8 +344,8 @@ remote_cannot_decrypt(const struct remote *remote, const struct label *folder, c
 	bool has_failed = remote->rclone != NULL;
 
 	for (int i = 0; i < DOWNLOAD_TRIES && has_failed; i++)
-		has_failed = rclone_run(arguments, NULL, NULL) != 0 && has_failed_decryption();
-	return has_failed;
+		has_failed = rclone_run(arguments, NULL, NULL) != 0;
+	return has_failed && has_failed_decryption();
 }
 
 /* ---- deleting ---- */

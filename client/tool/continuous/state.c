@@ -117,7 +117,7 @@ state_promote_next(struct state *state)
 {
 	bool was_broken = state->current.is_broken;
 
-	if (!label_is_point(&state->next.last) || state->next.is_pending)
+	if (!label_is_point(&state->next.last) || state->next.is_pending || state->next.is_broken)
 		return TOOL_DONE;
 	if (state_retire(state, &state->current) != TOOL_DONE)
 		return TOOL_INTERNAL;

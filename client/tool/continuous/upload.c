@@ -53,6 +53,9 @@ give_up_series(struct upload *u, struct series *series, const struct audit *audi
 		    label_format(&series->folder).text, u->remote.name);
 	series->is_broken = true;
 	series->is_kept |= audit->has_other_password;
+	/* Otherwise a restart would take the dropped piece for a confirmed one. */
+	if (series->is_pending && state_save(u->state) != TOOL_DONE)
+		return TOOL_INTERNAL;
 	state_drop_piece(u->state, series);
 	return series == &u->state->next ? state_retire(u->state, series) : TOOL_DONE;
 }
@@ -64,9 +67,9 @@ apply_audit(struct upload *u, const struct audit *audit)
 	if (u->has_rival)
 		tool_say("late: another writer uses %s, such as a clone of this machine (see %s); stop it, then name a new "
 		    "destination and a new --state", u->remote.name, label_format(&audit->foreign).text);
-	if (audit->current_is_broken)
-		give_up_series(u, &u->state->current, audit);
-	if (audit->next_is_broken && give_up_series(u, &u->state->next, audit) != TOOL_DONE)
+	if (audit->current_is_broken && give_up_series(u, &u->state->current, audit) != TOOL_DONE)
+		return TOOL_INTERNAL;
+	if ((audit->next_is_broken || u->state->next.is_broken) && give_up_series(u, &u->state->next, audit) != TOOL_DONE)
 		return TOOL_INTERNAL;
 	u->state->destination_sum = sum_destination(u);
 	u->audit_ms = state_now_ms(u->state) + STATE_DAY_MS;
@@ -118,7 +121,7 @@ send_piece(struct upload *u, struct series *series)
 	tool_mute(false);
 	if (result != TOOL_DONE) {
 		/* A directory also refuses a piece if its folder is lost, which only an audit finds. */
-		u->is_checked = u->remote.rclone != NULL && has_confirmed_piece(u->state);
+		u->is_checked = u->remote.rclone != NULL;
 		return result;
 	}
 	if (!u->has_uploaded || u->outage.is_on)
@@ -129,11 +132,17 @@ send_piece(struct upload *u, struct series *series)
 	return TOOL_DONE;
 }
 
-/* A new folder's first point makes it the one that a restore reads. An edit of rclone's file may have changed the password. */
+/*
+ * The very first piece claims the destination, and a new folder's first point makes it the one that a restore reads. An edit of
+ * rclone's file may have changed the password.
+ */
 static bool
 must_audit_first(const struct upload *u)
 {
-	return !u->is_checked || label_is_point(&u->state->next.last) || u->config_ns != rclone_date_config();
+	const struct state *state = u->state;
+	bool is_decisive = (state->current.is_pending && !has_confirmed_piece(state)) || label_is_point(&state->next.last);
+
+	return !u->is_checked || is_decisive || u->config_ns != rclone_date_config();
 }
 
 bool

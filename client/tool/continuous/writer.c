@@ -316,7 +316,6 @@ run_round(struct writer *w)
 static void
 use_pause(struct writer *w, int round_result, int64_t end_ms)
 {
-	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
 	bool has_more = round_result == TOOL_DONE || round_result == TOOL_PARTLY;
 
 	if (!tool_stopped())
@@ -324,9 +323,15 @@ use_pause(struct writer *w, int round_result, int64_t end_ms)
 	while (has_more && !tool_stopped() && !w->state.current.is_broken)
 		has_more = advance_next(w) && read_clock(w) < end_ms;
 	folder_close(&w->round.data);
+}
+
+static void
+sleep_until(const struct writer *w, int64_t end_ms)
+{
+	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
+
 	for (int64_t left_ms; !tool_stopped() && (left_ms = end_ms - read_clock(w)) > 0;)
 		poll(&stop, 1, (int)left_ms);
-	expiry_collect(&w->expiry, &w->state, false);
 }
 
 static int
@@ -346,10 +351,12 @@ run_rounds(struct writer *w)
 		report_age(w);
 		if (w->stop_ms != 0)
 			return result == TOOL_DONE ? result : TOOL_PARTLY;
+		use_pause(w, result, began_ms + w->options->every_ms);
 		/* A silent server would hold the last round as long again. */
 		if (tool_stopped() && w->upload.outage.is_on && read_clock(w) - began_ms > w->options->timeout_ms)
 			return TOOL_PARTLY;
-		use_pause(w, result, began_ms + w->options->every_ms);
+		sleep_until(w, began_ms + w->options->every_ms);
+		expiry_collect(&w->expiry, &w->state, false);
 	}
 }
 
