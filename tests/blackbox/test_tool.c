@@ -265,7 +265,7 @@ options_of_program(char *set, size_t size)
 {
 	static const char *const helps[] = { "produce -h", "consume -h", "replay -h", "follow -h", "tail -h", "topics -h",
 		"ping -h", "bench -h", "dump -h", "verify -h", "repair -h", "status -h", "restart-worker -h", "reload -h", "backup -h",
-		"trim -h", "clients -h" };
+		"trim -h", "clients -h", "restore -h" };
 
 	for (size_t i = 0; i < sizeof helps / sizeof helps[0]; i++) {
 		struct run help = { 0 };
