@@ -1,5 +1,6 @@
 #!/bin/bash
-# Unpacks Debian's libraries for another processor into DIRECTORY: those of the broker, the tool and the gateway, and the named ones.
+# Unpacks Debian's libraries for another processor into DIRECTORY: those of the broker, the tool and the gateway, and the
+# named ones.
 # Private package lists leave the system's architectures as they are.
 #
 #   tests/unit/cross_libraries.sh DIRECTORY ARCHITECTURE [PACKAGE...]
