@@ -87,6 +87,7 @@ struct options {
 	int format;			/* enum record_format; -1: not given */
 	bool payload;
 	bool apply;
+	bool drop_damaged;
 	bool quick, keep_damaged;	/* backup */
 
 	/* backup --continuous; NULL or 0: not given */
@@ -111,6 +112,9 @@ struct options {
 	/* trim, which also has partition, apply and all; -1: not given */
 	int64_t before_offset, before_ms;
 
+	/* seek, which also has checkpoint, partition, since_ms and apply; NULL: not given. The verb checks them. */
+	const char *seek_to, *seek_at_most;
+
 	char *const *operands;		/* what is left of the command line */
 	int32_t operand_count;
 };
@@ -128,10 +132,10 @@ struct verb {
 enum { VERB_PRODUCE = 1, VERB_CONSUME = 2, VERB_REPLAY = 4, VERB_FOLLOW = 8, VERB_TOPICS = 16, VERB_PING = 32,
 	VERB_DUMP = 64, VERB_VERIFY = 128, VERB_REPAIR = 256, VERB_TAIL = 512,
 	VERB_STATUS = 1024, VERB_RESTART_WORKER = 2048, VERB_RELOAD = 4096, VERB_BACKUP = 8192, VERB_RESTORE = 16384,
-	VERB_BENCH = 32768, VERB_CLIENTS = 65536, VERB_TRIM = 131072,
+	VERB_BENCH = 32768, VERB_CLIENTS = 65536, VERB_TRIM = 131072, VERB_SEEK = 262144,
 	VERB_RANGED = VERB_CONSUME | VERB_REPLAY | VERB_FOLLOW,		/* readers with --from and --to */
 	VERB_READERS = VERB_RANGED | VERB_TAIL,
-	VERB_ONLINE = VERB_PRODUCE | VERB_READERS | VERB_TOPICS | VERB_PING | VERB_BENCH,	/* those that talk to a broker's port */
+	VERB_ONLINE = VERB_PRODUCE | VERB_READERS | VERB_TOPICS | VERB_PING | VERB_BENCH | VERB_SEEK,	/* those that talk to a broker's port */
 	VERB_ORDERS = VERB_RESTART_WORKER | VERB_RELOAD | VERB_TRIM,
 	VERB_CONTROL = VERB_STATUS | VERB_CLIENTS | VERB_ORDERS | VERB_BACKUP,	/* those that talk to its control socket */
 	VERB_OFFLINE = VERB_DUMP | VERB_VERIFY | VERB_REPAIR, VERB_ALL = VERB_ONLINE | VERB_CONTROL | VERB_OFFLINE | VERB_RESTORE };

@@ -20,6 +20,8 @@ int verb_report_failure(const struct options *options, const struct lb_error *er
 int verb_report_not_opened(const struct options *options, const struct lb_error *error);
 /* Reports the error of a request for --times. */
 void verb_report_times_failure(const struct options *options, const struct lb_error *error);
+/* Returns the start of a command, "logbroker seek --checkpoint PATH", quoted for a shell. Valid until the next call. */
+const char *verb_format_seek(const struct options *options, const char *path);
 
 /* The verbs: each returns the program's exit code. */
 int verb_produce(const struct options *options);
@@ -34,6 +36,7 @@ int verb_status(const struct options *options);
 int verb_clients(const struct options *options);
 int verb_restart_worker(const struct options *options);
 int verb_reload(const struct options *options);
+int verb_seek(const struct options *options);
 int verb_trim(const struct options *options);
 int verb_backup(const struct options *options);
 int verb_restore(const struct options *options);
