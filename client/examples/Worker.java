@@ -98,22 +98,33 @@ public class Worker {
      * @param topic the topic to read; its URL must have no query
      * @param file keeps the position; if the file does not exist, the follower begins at the log start.
      *     The broker shows the follower's lag under the file's name, so choose one that no other consumer of the topic has
-     * @throws Failure if handle() fails, or at an error that waiting cannot fix
+     * @throws Failure if another follower uses the file, if handle() fails, or at an error that waiting cannot fix
      * @throws IOException if the file cannot be read or written
      */
     static void follow(Topic topic, Path file) throws Failure, IOException, InterruptedException {
         if (topic.query != null) {
             throw new Failure("follow takes a URL without a query");
         }
+        // The lock keeps out a second Worker and logbroker seek. It needs its own file, because each save replaces the other one.
+        try (var lockFile = FileChannel.open(Path.of(file + ".lock"), StandardOpenOption.CREATE, StandardOpenOption.WRITE)) {
+            if (lockFile.tryLock() == null) {
+                throw new Failure("another follower uses " + file);
+            }
+            followLocked(topic, file);
+        }
+    }
+
+    private static void followLocked(Topic topic, Path file) throws Failure, IOException, InterruptedException {
         String reader = "&reader=" + readerName(file);
         if (Files.notExists(file)) {
-            savePosition(file, header(readPage(topic, "limit=0" + reader), "Stream-Next-Offset"));
+            savePosition(file, header(readPage(topic, file, "limit=0" + reader), "Stream-Next-Offset"));
+            System.err.println("first start, because " + file.toAbsolutePath() + " had no position; reading from the log start");
         }
         String position = loadPosition(file);
         String closed = "";
         String live = ""; // The first request does not wait, so that closed partitions are reported at once.
         while (true) {
-            var page = readPage(topic, "limit=" + LIMIT + "&offset=" + URLEncoder.encode(position, UTF_8) + reader + live);
+            var page = readPage(topic, file, "limit=" + LIMIT + "&offset=" + URLEncoder.encode(position, UTF_8) + reader + live);
             long gatherUntil = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(GATHER_MILLISECONDS);
             reportSkipped(page);
             closed = reportClosed(page, closed);
@@ -121,7 +132,7 @@ public class Worker {
             int count;
             PAGE_LOCK.lock();
             try {
-                count = handleRecords(ByteBuffer.wrap(page.body()));
+                count = handleRecords(topic, file, ByteBuffer.wrap(page.body()));
                 if (!next.equals(position)) {
                     savePosition(file, next);
                 }
@@ -154,7 +165,7 @@ public class Worker {
     }
 
     /** Returns the number of records. */
-    private static int handleRecords(ByteBuffer body) throws Failure {
+    private static int handleRecords(Topic topic, Path file, ByteBuffer body) throws Failure {
         int count = 0;
         while (body.hasRemaining()) {
             int partition = body.getInt();
@@ -165,11 +176,19 @@ public class Worker {
             try {
                 handle(partition, offset, record);
             } catch (Exception | Error error) {
-                throw new Failure("failed at partition " + partition + ", offset " + offset, error);
+                throw new Failure("failed at partition " + partition + ", offset " + offset + "; to step over it, run: "
+                        + seekCommand(topic, file) + "/" + partition + " --to " + (offset + 1), error);
             }
             count++;
         }
         return count;
+    }
+
+    /** Returns the start of the command that moves the position. The path is quoted for a shell. */
+    private static String seekCommand(Topic topic, Path file) {
+        String path = file.toAbsolutePath().toString().replace("'", "'\\''");
+        String name = topic.url.substring(topic.url.lastIndexOf('/') + 1);
+        return "logbroker seek --checkpoint '" + path + "' " + name;
     }
 
     private static void reportSkipped(HttpResponse<?> page) {
@@ -183,18 +202,18 @@ public class Worker {
     private static String reportClosed(HttpResponse<?> page, String previous) {
         String closed = header(page, "Logbroker-Closed-Partitions");
         if (!closed.isEmpty() && !closed.equals(previous)) {
-            System.err.println("these partitions are closed, so their records come later: " + closed + "; see the broker's log");
+            System.err.println("these partitions are closed or at a gap: " + closed + "; see the broker's log");
         }
         return closed;
     }
 
     /** Repeats a GET until a whole page with a position arrives. */
-    private static HttpResponse<byte[]> readPage(Topic topic, String query) throws Failure, InterruptedException {
+    private static HttpResponse<byte[]> readPage(Topic topic, Path file, String query) throws Failure, InterruptedException {
         HttpRequest request = topic.newRequest("/records?framing=binary&on_gap=earliest&" + query).build();
         while (true) {
             try {
                 var answer = send(request);
-                checkStatus(answer);
+                checkStatus(topic, file, answer);
                 checkSize(answer);
                 return answer;
             } catch (IOException error) {
@@ -209,14 +228,15 @@ public class Worker {
     }
 
     /** Throws IOException if waiting can fix the error, and Failure if it cannot. */
-    private static void checkStatus(HttpResponse<byte[]> answer) throws Failure, IOException {
+    private static void checkStatus(Topic topic, Path file, HttpResponse<byte[]> answer) throws Failure, IOException {
         int status = answer.statusCode();
         if (isTemporary(status)) {
             throw new IOException(explain(answer));
         }
         if (status == 409) {
             throw new Failure("409 in partition " + header(answer, "Logbroker-Partition")
-                    + ": the log has changed; see \"Rewind consumers\" in logbroker-operations(7)");
+                    + ": the log has changed; see \"Rewind consumers\" in logbroker-operations(7) for the POSITION in: "
+                    + seekCommand(topic, file) + " --at-most POSITION");
         }
         if (status >= 300 || header(answer, "Stream-Next-Offset").isEmpty()) {
             throw new Failure(explain(answer));

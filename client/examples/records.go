@@ -311,7 +311,7 @@ func Follow(ctx context.Context, address, positionFile string, handle func([]Rec
 			log.Printf("skipped %s records that retention removed", skipped)
 		}
 		if now := answer.Header.Get("Logbroker-Closed-Partitions"); now != closed {
-			log.Printf("closed partitions, whose records come later: [%s]", now)
+			log.Printf("partitions that are closed or at a gap: [%s]", now)
 			closed = now
 		}
 		err = handleBody(body, handle)

@@ -209,7 +209,7 @@ export async function* follow(url, positionFile) {
 		});
 		if (headers["logbroker-skipped"]) warn(`skipped ${headers["logbroker-skipped"]} records that retention removed`);
 		if (closed !== (closed = headers["logbroker-closed-partitions"]))
-			warn(`closed partitions, whose records come later: ${closed ?? "none"}`);
+			warn(`partitions that are closed or at a gap: ${closed ?? "none"}`);
 		if (body) yield body.trimEnd().split("\n").map(decodeRecord);
 		if (position !== (position = String(headers["stream-next-offset"]))) {
 			const file = await fs.promises.open(`${positionFile}.new`, "w");

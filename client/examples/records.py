@@ -221,7 +221,7 @@ def follow(url: str, position_file: str) -> Iterator[list[Record]]:
         if skipped := answer.getheader("Logbroker-Skipped"):
             log.warning("skipped %s records that retention removed", skipped)
         if closed != (closed := answer.getheader("Logbroker-Closed-Partitions")):
-            log.warning("closed partitions, whose records come later: %s", closed or "none")
+            log.warning("partitions that are closed or at a gap: %s", closed or "none")
         if body:
             yield [_decode(line) for line in body.splitlines()]
         if position != (position := answer.headers["Stream-Next-Offset"]):

@@ -10,8 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
-	"path"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -89,9 +87,9 @@ func (t *Topic) NewConsumer(dir string, opts ...Option) (*Consumer, error) {
 		return nil, wrap(err)
 	}
 	g := newGateway(t.gateway.endpoint, silenceTimeout)
-	topic, _ := url.PathUnescape(path.Base(g.path))
 	return &Consumer{gateway: g, options: o, pager: pager{gateway: g, name: o.readerName(dir), needsBinary: true},
-		directory: directory{path: dir, topic: topic, tag: hex.EncodeToString(tag)}, held: map[int]*partitionFile{}}, nil
+		directory: directory{path: dir, topic: g.topicName(), tag: hex.EncodeToString(tag)},
+		held:      map[int]*partitionFile{}}, nil
 }
 
 // Run calls handle for each record, one at a time and on the caller's goroutine. When handle returns nil, Run saves the place.
@@ -234,9 +232,9 @@ func (c *Consumer) call(ctx context.Context, handle func(context.Context, Record
 	failed := true
 	defer func() {
 		if failed {
-			c.gateway.warnings.write("%s: the function failed at offset %d in partition %d; "+
-				"to step over it, write %d into %s", c.gateway.name, record.Offset, record.Partition,
-				record.Offset+1, c.directory.join(record.Partition))
+			c.gateway.warnings.write("%s: the function failed at offset %d in partition %d; %s",
+				c.gateway.name, record.Offset, record.Partition,
+				c.gateway.adviseStep(c.directory.path, record.Partition, record.Offset+1))
 		}
 	}()
 	err := handle(ctx, record)
@@ -351,26 +349,15 @@ func (c *Consumer) explain(a *answer, err *Error) *Error {
 	case http.StatusGone:
 		return wrap(errRemoved)
 	case http.StatusConflict:
-		return c.otherLog(partition)
+		return refusal(a.status, "%v %s", c.otherLog(partition).cause, c.gateway.adviseRewind(c.directory.path))
 	}
-	var offset, next int64
-	n, _ = fmt.Sscanf(string(a.body), "offset %d has no record in partition %d; go on at offset %d", &offset, &index, &next)
-	if n == 3 {
-		return refusal(a.status, "%s: %d offset %d has no record in partition %d; to step over it, write %d into %s",
-			c.gateway.name, a.status, offset, partition, next, c.directory.join(partition))
+	if explained := c.gateway.explainUnreadable(err, c.directory.path); explained != nil {
+		return explained
 	}
-	if _, scanErr := fmt.Sscanf(string(a.body), "the record at offset %d is damaged", &offset); scanErr != nil {
-		return err
-	}
-	return refusal(a.status, "%s: %d the record at offset %d is damaged in partition %d; to step over it, write %d into %s",
-		c.gateway.name, a.status, offset, partition, offset+1, c.directory.join(partition))
+	return err
 }
 
 func (c *Consumer) otherLog(file any) *Error {
-	advice := rewindAdvice
-	if partition, ok := file.(int); ok && strings.Contains(c.held[partition].place.text, ":") {
-		advice += "; " + editAdvice
-	}
 	return refusal(http.StatusConflict, "%s: 409 %s belongs to another log, or is beyond its end; %s",
-		c.gateway.name, c.directory.join(file), advice)
+		c.gateway.name, c.directory.join(file), rewindAdvice)
 }

@@ -356,7 +356,7 @@ a_closed_partition_is_reported() {
 	echo open | logbroker produce events/0
 	"${records[@]}" follow "$url" position >followed 2>records.err &
 	follower=$!
-	await grep -qs 'closed partitions.*3' records.err
+	await grep -qs 'closed or at a gap.*3' records.err
 	await grep -q open followed
 	kill $follower
 	expect_end $follower signal

@@ -159,6 +159,10 @@ def await_lines(case: Case, count: int) -> None:
     require(lambda: case.has_ended() or case.stdout().count(b"\n") >= count, f"{count} lines")
 
 
+def has_only_first_start(case: Case) -> bool:
+    return case.stderr() == f"first start, because {Path('position').resolve()} had no position; reading from the log start\n"
+
+
 def only_temporary_statuses_are_retried(case: Case) -> None:
     with serve_statuses([408, 429, 502, 503, 504, 500]) as url:
         expect_failure("Worker: 500", "follow", url, "position")
@@ -265,8 +269,8 @@ def a_stop_finishes_and_saves_one_page(case: Case) -> None:
     await_lines(case, 1500)
     follower.terminate()
     require(case.has_ended, "the second stop")
-    if case.stdout() != b"".join(b"0\t%d\ta\n" % offset for offset in range(1500)) or case.stderr():
-        raise Failure("two runs must print each record once, and no message")
+    if case.stdout() != b"".join(b"0\t%d\ta\n" % offset for offset in range(1500)) or not has_only_first_start(case):
+        raise Failure("two runs must print each record once, and announce one first start")
 
 
 def a_stop_gives_up_on_work_that_hangs(case: Case) -> None:
@@ -291,7 +295,7 @@ def records_gather_only_at_the_end_of_the_log(case: Case) -> None:
         raise Failure("it must wait after a small page at the end of the log")
     follower.terminate()
     require(case.has_ended, "the stop")
-    if case.stderr():
+    if not has_only_first_start(case):
         raise Failure("a stop must not wait while records gather")
 
 
@@ -325,6 +329,13 @@ def the_position_file_names_the_reader(case: Case) -> None:
     require(lambda: name in run("logbroker", "clients", "--summary"), "the name of the position file")
 
 
+def a_running_worker_locks_its_file(case: Case) -> None:
+    case.start()
+    require(lambda: case.has_ended() or Path("position").exists(), "the first save")
+    with serve_statuses([]) as url:  # Without the lock, the second worker ends with 404.
+        expect_failure("another follower uses position", "follow", url, "position")
+
+
 def make_row(name: str, role: Role, results: dict[str, Expected], command: str, edits: dict[str, str], timeout: int = 25) -> Row:
     return Row(f"java-{name}", File("client/examples/Worker.java"), role, results, file="Worker.java", command=command,
                edits={"DEADLINE_SECONDS = 60": f"DEADLINE_SECONDS = {timeout}"} | edits, timeout=timeout, needs=("javac", "curl"),
@@ -343,14 +354,14 @@ def make_drill(name: str, edits: dict[str, str], *checks: Callable[[Case], None]
 ROWS = [
     make_row("follow", Follower(),
              expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES,
-                    retention=REPORTS.saying(r"retention removed \d+"), restore=ENDS.saying("409 in partition .*Rewind consumers")),
+                    retention=REPORTS.saying(r"retention removed \d+"), restore=ENDS.saying("409 in partition .*--at-most")),
              FOLLOW, {}),
     # The GET leaves an open connection. If a client repeats a POST by itself, it does so on a reused connection.
     make_row("append", Append(makes=lambda count: [b"%d" % (n + 1) for n in range(count)]),
              expect(restart=SURVIVES | ENDS.saying("NotStored|outcome unknown"), kill=UNKNOWN, frozen=UNKNOWN,
                     slow=SURVIVES, lost=UNKNOWN, full=SURVIVES | NOT_STORED),
              f"seq $RECORDS | {JAVA} Worker append {URL}",
-             {"append(Topic.parse(": 'readPage(Topic.parse(args[1]), "limit=0"); append(Topic.parse('}),
+             {"append(Topic.parse(": 'readPage(Topic.parse(args[1]), null, "limit=0"); append(Topic.parse('}),
     make_row("bodies", BrokenBodies(), expect(drill=SURVIVES), FOLLOW, {}, timeout=5),
     make_drill("statuses", {"sleep(1000)": "sleep(1)", "RETRY_SECONDS = 5": "RETRY_SECONDS = 1"},
                only_temporary_statuses_are_retried, a_login_is_sent_as_basic_authentication, the_retries_of_an_append_end),
@@ -360,6 +371,7 @@ ROWS = [
     make_drill("arguments", {}, a_key_in_the_url_chooses_the_partition, wrong_arguments_get_a_plain_message),
     make_row("name", Drill((the_position_file_names_the_reader,)), expect(drill=SURVIVES),
              FOLLOW.replace("position", "'./billing & mail.of-all-our-customers'"), {}),
+    make_drill("lock", {}, a_running_worker_locks_its_file),
     make_drill("record", KEY_FROM_RECORD, a_record_keeps_its_bytes),
     make_drill("password", {}, a_retry_shows_no_password),
     make_drill("stop", hold_work("!((ReentrantLock) PAGE_LOCK).hasQueuedThreads()"), a_stop_finishes_and_saves_one_page),

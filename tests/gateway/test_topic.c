@@ -175,6 +175,7 @@ expect_refusal(const char *saved, const char *why)
 	for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
 		expect_text(read_topic(format_text("offset=%s&%s", saved, ways[i]), 409), why);
 		expect_text((char *)web.body.data, "start again with offset=-1");
+		expect_text((char *)web.body.data, "logbroker seek --at-most");
 	}
 }
 

@@ -47,6 +47,7 @@ a_reader_gets_the_records_before_a_gap_and_then_its_end() {
 		position=$(next_offset)
 		answers 500 "$gap" "/records?offset=$position$parameters"
 		grep -q '^Logbroker-Partition: 0' head.err
+		grep -q 'logbroker seek --checkpoint PATH t/0 --to 5$' body.err
 		answers 500 "$gap" "/records?offset=0:2$parameters"
 		answers 500 "$gap" "/0?offset=2$parameters"
 		answers 200 c "/records?offset=0:5$parameters"
@@ -81,12 +82,12 @@ a_stream_names_a_gap_that_appears_later() {
 }
 
 # This follows the consumer's advice against the real gateway. tests/libraries has the other languages.
-a_consumer_says_what_to_write() {
+a_consumer_names_the_command_that_passes_a_gap() {
 	local consumer=(env "PYTHONPATH=$source/client/python" python3 -B -c 'import sys, logbroker
 logbroker.Topic(sys.argv[1]).consumer("job", until="now").run(lambda record: print(record.data.decode()))')
 	start_gateway a b '' '' '' c
 	"${consumer[@]}" "$url" >handled 2>consumer.err && return 1
-	grep -q "500 offset 2 has no record in partition 0; to step over it, write 5 into .*/job/0" consumer.err
+	grep -q "500 offset 2 has no record in partition 0; to step over it, .*/job.* t/0 --to 5$" consumer.err
 	echo 5 >job/0
 	"${consumer[@]}" "$url" >>handled 2>consumer.err
 	[ "$(xargs <handled)" = 'a b c' ]
@@ -136,7 +137,7 @@ if [ "${WITH_GATEWAY:-}" != no ] && hash curl python3; then
 	check_together a_position_in_a_gap_is_valid
 	check_together a_period_that_ends_before_a_gap_is_complete
 	check_together a_stream_names_a_gap_that_appears_later
-	check_together a_consumer_says_what_to_write
+	check_together a_consumer_names_the_command_that_passes_a_gap
 else
 	skip 'needs loggateway, curl and python3' "${0##*/}"
 fi

@@ -1,6 +1,7 @@
 """What the rows for the consumer share: its directory, and the ledger in which its function notes each record."""
 
 import re
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -63,6 +64,20 @@ def read_save(partition: int) -> int | None:
 
 def read_files() -> dict[str, bytes]:
     return {path.name: path.read_bytes() for path in DIRECTORY.iterdir() if path.is_file()}
+
+
+def describe_step(path: Path, partition: int, offset: int) -> str:
+    return ('to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7)): '
+            f"logbroker seek --checkpoint {shlex.quote(str(path))} events/{partition} --to {offset}")
+
+
+def describe_rewind(path: Path) -> str:
+    return f"for the POSITION in: logbroker seek --checkpoint {shlex.quote(str(path))} events --at-most POSITION"
+
+
+def describe_closed(partitions: str) -> str:
+    return (f"these partitions are closed or at a gap: {partitions}; "
+            "if this lasts, see the broker's log, which has the logbroker seek command for a gap")
 
 
 def list_skips(scene: Scene) -> list[int]:

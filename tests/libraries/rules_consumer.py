@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 
 from drivers import SLACK, Handle
-from jobs import DIRECTORY, RELEASE, Job, catch_up, check_handled_once, list_handled, list_skips, read_ledger, read_save
+from jobs import DIRECTORY, RELEASE, Job, catch_up, check_handled_once, describe_closed, list_handled, list_skips, read_ledger, read_save
 from proxy import Proxy, Request, answer, forward, forward_after, hang, hang_up
 from scene import BOTH, Scene, check, make_records, rule, same, until
 
@@ -190,8 +190,7 @@ def a_partition_that_is_closed_at_the_first_start_is_read_later(scene: Scene) ->
     scene.close_partition(1)
     job = Job(scene.topic)
     job.await_record("a")
-    await_warning(scene, "events: these partitions are closed, so their records come later: 1; "
-                  "if this lasts, see the broker's log\n")
+    await_warning(scene, f"events: {describe_closed('1')}\n")
     job.stop()
     same((DIRECTORY / "1").read_text().split()[0], "@0", "the place of the closed partition")
     job = Job(scene.topic)

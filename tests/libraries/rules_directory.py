@@ -19,6 +19,9 @@ from jobs import (
     Job,
     catch_up,
     check_handled_once,
+    describe_closed,
+    describe_rewind,
+    describe_step,
     list_handled,
     list_skips,
     read_files,
@@ -289,13 +292,14 @@ def an_unclear_edit_is_refused_with_advice(scene: Scene) -> None:
     Job(scene.topic, fail_on="bad").run.fails("Function")
     save = FILE.read_text()
     edits = {OTHER_LOG: [f"3{save[1:]}", f"1{save[1:]}"],
-             "has no offset; restore it, or write the next offset into it":
+             f"has no offset; restore it, or write the next offset into it{EDIT}":
                  [f"0{save[1:]}", "0:3", "3,", '"3"', "offset=3", "1,003", "3.0", "14:00", "# next\n3", "partition 0 3"],
-             "has two numbers": [f"{save}3\n", f"{save}@1767103200\r\n", "0 3", "0\t3\n", "1\u00a0003", "1\u202f003"]}
+             f"has two numbers{EDIT}":
+                 [f"{save}3\n", f"{save}@1767103200\r\n", "0 3", "0\t3\n", "1\u00a0003", "1\u202f003"]}
     for complaint, contents in edits.items():
         for content in contents:
             FILE.write_text(content)
-            Job(scene.topic, until="now").run.fails("Error", "Refused", saying=f"{FILE} {complaint}{EDIT}")
+            Job(scene.topic, until="now").run.fails("Error", "Refused", saying=f"{FILE} {complaint}")
             check(complaint == OTHER_LOG or FILE.read_text().split()[0] == content.split()[0], f"{content!r} was replaced")
     for content in "3 # was 2\n", f"3\n{save}", "3 12345678\n", "003\r\n\r\n":
         FILE.write_text(content)
@@ -379,7 +383,7 @@ def another_log_is_refused_also_by_a_run_that_has_nothing_to_read(scene: Scene) 
         file.write_text(place)
         for end in {}, {"until": "now"}:
             error = Job(scene.topic, **end).run.fails("Refused", status=409)
-            same(error.message.partition("events: ")[2], f"409 {file} {OTHER_LOG}{EDIT * (':' in place)}", "the error")
+            same(error.message.partition("events: ")[2], f"409 {file} {OTHER_LOG} {describe_rewind(DIRECTORY)}", "the error")
             same(file.read_text().split()[0], place, "the place")
     for name, content in {"1": "2", "2": "0", "topic": "events 3"}.items():
         (DIRECTORY / name).write_text(content)
@@ -401,7 +405,7 @@ def a_topic_that_shrinks_during_a_run_is_another_log(scene: Scene) -> None:
 def the_error_for_a_damaged_record_says_how_to_step_over_it(scene: Scene) -> None:
     scene.fill(["a", "b", "damaged", "c"], 1)
     scene.damage("damaged", 1)
-    text = f"events: 500 the record at offset 2 is damaged in partition 1; to step over it, write 3 into {DIRECTORY}/1"
+    text = f"events: 500 the record at offset 2 is damaged in partition 1; {describe_step(DIRECTORY, 1, 3)}"
     Job(scene.topic).run.fails("Refused", status=500, saying=text)
     (DIRECTORY / "1").write_text("3\n")
     catch_up(scene.topic)
@@ -414,7 +418,10 @@ def the_error_for_a_gap_says_how_to_step_over_it(scene: Scene) -> None:
     cause = "offset 2 has no record in partition 1"
     refuse = answer(500, FROM_GATEWAY | {"Logbroker-Partition": "1"}, f"{cause}; go on at offset 5; the server's log says why")
     scene.proxy.script = [lambda request: (refuse if "/records" in request.target else forward)(request)] * 20
-    Job(scene.proxied).run.fails("Refused", status=500, saying=f"events: 500 {cause}; to step over it, write 5 into {DIRECTORY}/1")
+    Job(scene.proxied).run.fails("Refused", status=500, saying=f"events: 500 {cause}; {describe_step(DIRECTORY, 1, 5)}")
+    file = Path("position").resolve()
+    file.write_text("1:2")
+    scene.proxied.follow(file=str(file)).start("next").fails("Refused", status=500, saying=f"{cause}; {describe_step(file, 1, 5)}")
 
 
 @rule(50, ini="[log]\nsegment_bytes = 4KiB")
@@ -426,7 +433,7 @@ def a_consumer_waits_at_a_lost_segment_until_its_file_is_moved_on(scene: Scene) 
         sorted(scene.broker.data.glob("events-1/*.log"))[1].unlink()
     job = Job(scene.topic)
     job.await_save(1, 1)
-    until(lambda: "come later: 1; if this lasts, see the broker's log" in scene.stderr(), "a warning")
+    until(lambda: describe_closed("1") in scene.stderr(), "a warning")
     job.stop()
     (DIRECTORY / "1").write_text("2\n")
     catch_up(scene.topic)

@@ -95,7 +95,8 @@ def a_position_of_another_log_is_refused_before_any_batch(scene: Scene) -> None:
     scene.fill(["b"], 1)
     for position in "0:0,1:1:1:00000000", "0:1,1:1:1:00000000", "0:1,1:2", "0:1,1:1,4:0":
         Path("position").write_text(position)
-        scene.topic.follow(file="position", until="now").start("next").fails("Refused", status=409, saying="the position is in")
+        advice = "the position is in" if "4:0" in position else "events --at-most POSITION"
+        scene.topic.follow(file="position", until="now").start("next").fails("Refused", status=409, saying=advice)
         same(Path("position").read_text(), position, "the file")
     scene.topic.follow(until="now", partitions=[4]).start("next").fails("Refused", status=404)
     scene.topic.follow(until="soon").start("next").fails("Refused", status=400)

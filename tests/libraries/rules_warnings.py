@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 
 from drivers import PATIENCE, Handle
-from jobs import DIRECTORY, Job, catch_up
+from jobs import DIRECTORY, Job, catch_up, describe_closed, describe_step
 from proxy import NOT_STORED, Request, answer, forward, hang
 from scene import WITH_PRODUCER, Scene, check, make_records, rule, same, until
 
@@ -88,7 +88,7 @@ def a_follower_reports_retention_and_closed_partitions(scene: Scene) -> None:
     follower.do("next")
     follower.do("next")
     expect_warnings(scene, "NAME: skipped 37 records that retention has removed: offsets 1 to 37 in partition 0",
-                    "NAME: these partitions are closed, so their records come later: 1,3; if this lasts, see the broker's log")
+                    f"NAME: {describe_closed('1,3')}")
 
 
 @rule(25)
@@ -170,7 +170,7 @@ def a_consumer_names_the_record_at_which_its_function_fails(scene: Scene) -> Non
     same(Job(topic, fail_on="bad").run.fails("Function").message, "bad record", "the error")
     (DIRECTORY / "3").write_text("3\n")
     same(catch_up(topic, fail_on="bad"), ["c"], "the records after the edit")
-    expect_warnings(scene, f"NAME: the function failed at offset 2 in partition 3; to step over it, write 3 into {DIRECTORY}/3")
+    expect_warnings(scene, f"NAME: the function failed at offset 2 in partition 3; {describe_step(DIRECTORY, 3, 3)}")
 
 
 @rule(25, languages=WITH_PRODUCER)

@@ -1,11 +1,12 @@
 // Runs a function for each record of a share of the partitions, and saves the place after each.
 "use strict";
+const { adviseRewind, adviseStep, explainUnreadable } = require("./advice.cjs");
 const { CLOSED, PATIENCE_MS } = require("./backlog.cjs");
 const { BUSY_MS, now, poll } = require("./clock.cjs");
 const { Deadline, checkSignal, watch } = require("./deadline.cjs");
 const { Directory } = require("./directory.cjs");
 const { checkShare, encodePosition, encodeReader, encodeTime } = require("./encode.cjs");
-const { EDIT_ADVICE, REWIND_ADVICE, LogbrokerError, Refused, Unavailable } = require("./errors.cjs");
+const { REWIND_ADVICE, LogbrokerError, Refused, Unavailable } = require("./errors.cjs");
 const { refusedPartitions } = require("./gateway.cjs");
 const {
 	POSITION_PARTITIONS_MAX, fetchOffsets, fetchPartitions, fetchPlaces, isInFuture, throwIfClosed, toOffset, warnOfFirstStart,
@@ -20,7 +21,6 @@ const LOCK_MS = 1000;
 const JITTER_MS = 100; // Two consumers that try a lock together may both fail, so their pauses must differ.
 const COUNT_MS = 10_000;
 const WARNING_MS = 60_000;
-const GAP = /^(.* 500 offset \d+ has no record in partition \d+); go on at offset (\d+)/;
 
 /**
  * @import { ConsumerOptions, StoredRecord } from "../index.cjs"
@@ -59,7 +59,7 @@ class Consumer {
 		if (typeof directory !== "string" || directory === "") throw new TypeError("directory must be a path");
 		if (share !== undefined && position !== undefined) throw new TypeError("give a position or a share, not both");
 		this.#gateway = gateway;
-		this.#directory = new Directory(directory, decodeURIComponent(gateway.name.replace(/.*\//, "")));
+		this.#directory = new Directory(directory, gateway.topic);
 		this.#pages = new Pages(gateway, encodeReader(name, this.#directory.path));
 		this.#share = checkShare(share);
 		this.#start = encodeTime("since", since);
@@ -274,8 +274,9 @@ class Consumer {
 			try {
 				await handle(record);
 			} catch (error) {
+				const advice = adviseStep(this.#directory.path, this.#gateway.topic, partition, offset + 1);
 				this.#gateway.warn(`${this.#gateway.name}: the function failed at offset ${offset} `
-					+ `in partition ${partition}; to step over it, write ${offset + 1} into ${file.path}`);
+					+ `in partition ${partition}; ${advice}`);
 				throw error;
 			}
 			file.save(`${offset + 1}:${length}:${(checksums[i] >>> 0).toString(16).padStart(8, "0")}`);
@@ -325,12 +326,11 @@ class Consumer {
 	/** Replaces the gateway's advice, which does not know the files. @param {Refused} error */
 	#explain(error) {
 		const file = this.#directory.files.get(refusedPartitions.get(error) ?? -1);
-		const [damage, offset] = /^.* 500 the record at offset (\d+) is damaged in partition \d+/.exec(error.message) ?? [];
-		if (file && damage)
-			return new Refused(`${damage}; to step over it, write ${Number(offset) + 1} into ${file.path}`, 500);
-		const [, gap, next] = GAP.exec(error.message) ?? [];
-		if (file && gap) return new Refused(`${gap}; to step over it, write ${next} into ${file.path}`, 500);
-		if (file && error.status === 409) return this.#makeOtherLogError(file.path, file.place);
+		const { path } = this.#directory, { topic } = this.#gateway;
+		const unreadable = explainUnreadable(error.message, path, topic);
+		if (file && unreadable) return new Refused(unreadable, 500);
+		if (file && error.status === 409)
+			return new Refused(`${this.#makeOtherLogError(file.path).message} ${adviseRewind(path, topic)}`, 409);
 		const [, partition] = /: 400 place \d+ of the position, '(\d+):/.exec(error.message) ?? [];
 		const impossible = this.#directory.files.get(Number(partition));
 		if (impossible) return impossible.makeNoOffsetError();
@@ -339,9 +339,9 @@ class Consumer {
 	}
 
 	/** @param {string} file */
-	#makeOtherLogError(file, place = "") {
+	#makeOtherLogError(file) {
 		return new Refused(`${this.#gateway.name}: 409 ${file} belongs to another log, or is beyond its end; `
-			+ REWIND_ADVICE + (place.includes(":") ? `; ${EDIT_ADVICE}` : ""), 409);
+			+ REWIND_ADVICE, 409);
 	}
 }
 

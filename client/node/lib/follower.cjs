@@ -1,5 +1,6 @@
 // Follows a topic, and saves the position after each batch.
 "use strict";
+const { adviseRewind, explainUnreadable } = require("./advice.cjs");
 const { Backlog } = require("./backlog.cjs");
 const { now } = require("./clock.cjs");
 const { Deadline, watch } = require("./deadline.cjs");
@@ -188,7 +189,10 @@ class Follower {
 		if (!(error instanceof Refused) || !this.#file || this.#position === NO_POSITION) return error;
 		if (error.status === 400 && /^@?\d+$/.test(this.#position))
 			return new Refused(`${this.#gateway.name}: 400 ${this.#file.path} ${MISTYPED}`, 400);
-		return new Refused(`${error.message} (the position is in ${this.#file.path})`, error.status);
+		const { message, status } = error, { path } = this.#file, { topic } = this.#gateway;
+		const hasShrunk = message.includes("has no partition"); // seek cannot remove a partition from a position.
+		if (status === 409 && !hasShrunk) return new Refused(`${message} ${adviseRewind(path, topic)}`, status);
+		return new Refused(explainUnreadable(message, path, topic) ?? `${message} (the position is in ${path})`, status);
 	}
 }
 

@@ -100,6 +100,10 @@ class Gateway {
 		this.warn = endpoint.warn;
 	}
 
+	get topic() {
+		return decodeURIComponent(this.name.replace(/.*\//, ""));
+	}
+
 	/**
 	 * Makes one request: a POST if there is a body, or else a GET. The suffix follows the topic's path.
 	 * @param {string} suffix @param {Buffer | undefined} body @param {Deadline} deadline

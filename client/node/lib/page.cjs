@@ -99,8 +99,8 @@ class Pages {
 	report({ closed }) {
 		const { name, warn } = this.#gateway;
 		if (closed && closed !== this.closed)
-			warn(`${name}: these partitions are closed, so their records come later: ${closed}; `
-				+ "if this lasts, see the broker's log");
+			warn(`${name}: these partitions are closed or at a gap: ${closed}; `
+				+ "if this lasts, see the broker's log, which has the logbroker seek command for a gap");
 		this.closed = closed;
 	}
 

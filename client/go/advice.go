@@ -1,0 +1,64 @@
+// Copyright (c) 2026 the logbroker authors
+// SPDX-License-Identifier: MIT
+
+package logbroker
+
+import (
+	"fmt"
+	"net/url"
+	"path"
+	"regexp"
+	"strings"
+)
+
+const (
+	stepAdvice = `to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))`
+	damageText = "500 the record at offset %d is damaged in partition %d"
+	gapText    = "500 offset %d has no record in partition %d"
+)
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+func quoteForShell(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
+}
+
+// formatSeek returns the command without its target. A command ends its message, so that it is easy to copy.
+func formatSeek(checkpoint, selection string) string {
+	return "logbroker seek --checkpoint " + quoteForShell(checkpoint) + " " + quoteForShell(selection)
+}
+
+func (g *gateway) topicName() string {
+	topic, _ := url.PathUnescape(path.Base(g.path))
+	return topic
+}
+
+func (g *gateway) adviseStep(checkpoint string, partition int, next int64) string {
+	selection := fmt.Sprintf("%s/%d", g.topicName(), partition)
+	return fmt.Sprintf("%s: %s --to %d", stepAdvice, formatSeek(checkpoint, selection), next)
+}
+
+// adviseRewind returns the words that follow rewindAdvice.
+func (g *gateway) adviseRewind(checkpoint string) string {
+	return "for the POSITION in: " + formatSeek(checkpoint, g.topicName()) + " --at-most POSITION"
+}
+
+// explainUnreadable replaces the gateway's advice for a damaged record or a gap in Kafka. It returns nil for any other error.
+func (g *gateway) explainUnreadable(err *Error, checkpoint string) *Error {
+	var offset, next int64
+	var partition int
+	var cause string
+	text := strings.TrimPrefix(err.cause.Error(), g.name+": ")
+	if n, _ := fmt.Sscanf(text, damageText, &offset, &partition); n == 2 {
+		cause = fmt.Sprintf(damageText, offset, partition)
+		next = offset + 1
+	} else if n, _ := fmt.Sscanf(text, gapText+"; go on at offset %d", &offset, &partition, &next); n == 3 {
+		cause = fmt.Sprintf(gapText, offset, partition)
+	} else {
+		return nil
+	}
+	return refusal(err.Status, "%s: %s; %s", g.name, cause, g.adviseStep(checkpoint, partition, next))
+}

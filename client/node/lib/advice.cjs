@@ -1,0 +1,36 @@
+// The `logbroker seek` commands that errors and warnings name. A command ends its message, so that it is easy to copy.
+"use strict";
+
+const STEP_ADVICE = 'to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))';
+const DAMAGE = /^.*: 500 the record at offset (\d+) is damaged in partition (\d+)/;
+const GAP = /^(.*: 500 offset \d+ has no record in partition (\d+)); go on at offset (\d+)/;
+
+/** @param {string} word */
+const quoteForShell = (word) => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'"'"'`)}'`;
+
+/** @param {string} path @param {string} selection */
+const formatSeek = (path, selection) => `logbroker seek --checkpoint ${quoteForShell(path)} ${quoteForShell(selection)}`;
+
+/** @param {string} path @param {string} topic @param {number} partition @param {number} next */
+function adviseStep(path, topic, partition, next) {
+	return `${STEP_ADVICE}: ${formatSeek(path, `${topic}/${partition}`)} --to ${next}`;
+}
+
+/** Returns the words that follow REWIND_ADVICE. @param {string} path @param {string} topic */
+function adviseRewind(path, topic) {
+	return `for the POSITION in: ${formatSeek(path, topic)} --at-most POSITION`;
+}
+
+/**
+ * Replaces the gateway's advice for a damaged record or a gap in Kafka. Returns nothing for any other error.
+ * @param {string} message @param {string} path @param {string} topic
+ */
+function explainUnreadable(message, path, topic) {
+	const damage = DAMAGE.exec(message);
+	if (damage) return `${damage[0]}; ${adviseStep(path, topic, Number(damage[2]), Number(damage[1]) + 1)}`;
+	const gap = GAP.exec(message);
+	if (gap) return `${gap[1]}; ${adviseStep(path, topic, Number(gap[2]), Number(gap[3]))}`;
+	return undefined;
+}
+
+module.exports = { adviseRewind, adviseStep, explainUnreadable };

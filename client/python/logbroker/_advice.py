@@ -1,0 +1,34 @@
+"""The `logbroker seek` commands that errors and warnings name. A command ends its message, so that it is easy to copy."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from pathlib import Path
+
+_STEP_ADVICE = 'to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))'
+_DAMAGE = re.compile(r"(.*: 500 the record at offset ([0-9]+) is damaged in partition ([0-9]+))")
+_GAP = re.compile(r"(.*: 500 offset [0-9]+ has no record in partition ([0-9]+)); go on at offset ([0-9]+)")
+
+
+def _format_seek(path: Path, *arguments: str) -> str:
+    return shlex.join(["logbroker", "seek", "--checkpoint", str(path), *arguments])
+
+
+def advise_step(path: Path, topic: str, partition: int, next_offset: int) -> str:
+    command = _format_seek(path, f"{topic}/{partition}", "--to", str(next_offset))
+    return f"{_STEP_ADVICE}: {command}"
+
+
+def advise_rewind(path: Path, topic: str) -> str:
+    """Return the words that follow REWIND_ADVICE."""
+    return "for the POSITION in: " + _format_seek(path, topic, "--at-most", "POSITION")
+
+
+def explain_unreadable(message: str, path: Path, topic: str) -> str | None:
+    """Replace the gateway's advice for a damaged record or a gap in Kafka. Return None for any other error."""
+    if found := _DAMAGE.match(message):
+        return f"{found[1]}; {advise_step(path, topic, int(found[3]), int(found[2]) + 1)}"
+    if found := _GAP.match(message):
+        return f"{found[1]}; {advise_step(path, topic, int(found[2]), int(found[3]))}"
+    return None
