@@ -89,6 +89,14 @@ checkpoint_set_after(struct checkpoint *checkpoint, int32_t partition, const str
 	return 0;
 }
 
+int
+checkpoint_set_place(struct checkpoint *checkpoint, const struct place *place)
+{
+	const struct lb_fingerprint last = { place->offset - 1, place->bytes, place->crc };
+
+	return checkpoint_set_after(checkpoint, place->partition, &last);
+}
+
 bool
 checkpoint_is_empty(const struct checkpoint *checkpoint)
 {
@@ -426,7 +434,8 @@ take_fingerprint(struct checkpoint *checkpoint, char *line)
 	    !take_number(&text, ' ', LB_FETCH_MAX_BYTES, &bytes) || !take_number(&text, '\0', UINT32_MAX, &crc))
 		return false;
 	if (checkpoint_get(checkpoint, (int32_t)partition) == offset + 1)
-		checkpoint->positions[partition].last = (struct lb_fingerprint){ offset, (uint32_t)bytes, (uint32_t)crc };
+		checkpoint->positions[partition].saved = checkpoint->positions[partition].last =
+		    (struct lb_fingerprint){ offset, (uint32_t)bytes, (uint32_t)crc };
 	return true;
 }
 
@@ -453,6 +462,12 @@ read_fingerprints(struct checkpoint *checkpoint)
 	return TOOL_USAGE;
 }
 
+int
+checkpoint_read_fingerprints(struct checkpoint *checkpoint)
+{
+	return checkpoint->is_directory || checkpoint->http_text != NULL ? TOOL_DONE : read_fingerprints(checkpoint);
+}
+
 /* ---- locking and saving ---- */
 
 static bool
@@ -475,12 +490,27 @@ lock(int fd, int how)
 	return result;
 }
 
+/* Opens the temporary file of a save. It replaces a link, through which root could overwrite any file. */
+static int
+open_new(const char *path, mode_t mode)
+{
+	const int flags = O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK;
+	int fd = open(path, flags, mode);
+	struct stat status;
+
+	if (fd < 0 ? errno != ELOOP : fstat(fd, &status) == 0 && status.st_nlink <= 1)
+		return fd;
+	if (fd >= 0)
+		close(fd);
+	return unlink(path) == 0 ? open(path, flags | O_EXCL, mode) : -1;
+}
+
 /* Opens what is at `path` and locks it, `how` as flock has it. -1 with errno; EWOULDBLOCK: somebody else has it. */
 static int
 open_locked(const char *path, int flags, int how)
 {
 	for (;;) {
-		int fd = open(path, flags | O_CLOEXEC | O_NONBLOCK, 0666);
+		int fd = (flags & O_CREAT) != 0 ? open_new(path, 0666) : open(path, flags | O_CLOEXEC | O_NONBLOCK);
 		int error;
 
 		if (fd < 0)
@@ -528,6 +558,10 @@ copy_permissions(int fd, const struct checkpoint *checkpoint)
 static void
 print_positions(FILE *file, const struct checkpoint *checkpoint)
 {
+	if (checkpoint->http_text != NULL) {
+		fprintf(file, "%s\n", checkpoint->http_text);
+		return;
+	}
 	fprintf(file, "%s\ntopic %s\n", first_line, checkpoint->topic);
 	for (int32_t i = 0; i < checkpoint->count; i++)
 		if (checkpoint->positions[i].next >= 0)
@@ -584,7 +618,7 @@ save_beside(const struct checkpoint *checkpoint, const char *ending, void (*prin
 	if (print == NULL)
 		return unlink(name) == 0 || errno == ENOENT ? 0 : -1;
 	snprintf(temporary, sizeof(temporary), "%s.new", name);
-	fd = open(temporary, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	fd = open_new(temporary, 0600);
 	if (fd < 0)
 		return -1;
 	result = write_all(fd, checkpoint, print);
@@ -596,6 +630,8 @@ save_fingerprints(const struct checkpoint *checkpoint)
 {
 	bool any = false;
 
+	if (checkpoint->http_text != NULL)
+		return 0;
 	for (int32_t i = 0; i < checkpoint->count; i++)
 		any |= checkpoint->positions[i].last.bytes > 0;
 	return save_beside(checkpoint, ".fingerprints", any ? print_fingerprints : NULL);
@@ -707,11 +743,10 @@ checkpoint_save(struct checkpoint *checkpoint)
 	return keep(checkpoint) == TOOL_DONE ? 0 : -1;
 }
 
-int
-checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *topic)
+/* A missing file is an empty checkpoint only with a topic. Returns an enum tool_exit. */
+static int
+lock_and_read(struct checkpoint *checkpoint, const char *path, const char *topic)
 {
-	int result = TOOL_DONE;
-
 	init(checkpoint, path, topic);
 	/* NFS locks only a descriptor that is open for writing. Elsewhere a read-only file works too. */
 	checkpoint->fd = open_locked(path, O_RDWR, LOCK_EX | LOCK_NB);
@@ -719,12 +754,26 @@ checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *top
 		checkpoint->fd = open_locked(path, O_RDONLY, LOCK_EX | LOCK_NB);
 	if (checkpoint->fd < 0 && errno == EWOULDBLOCK)
 		return busy(checkpoint);
-	if (checkpoint->fd < 0 && errno != ENOENT)
-		return cannot_read(checkpoint);
-	if (checkpoint->fd >= 0)
-		result = read_from(checkpoint, checkpoint->fd, topic);
+	if (checkpoint->fd < 0)
+		return errno == ENOENT && topic != NULL ? TOOL_DONE : cannot_read(checkpoint);
+	return read_from(checkpoint, checkpoint->fd, topic);
+}
+
+int
+checkpoint_lock(struct checkpoint *checkpoint, const char *path, const char *topic)
+{
+	int result = lock_and_read(checkpoint, path, topic);
+
+	return result == TOOL_DONE ? read_selection(checkpoint) : result;
+}
+
+int
+checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *topic)
+{
+	int result = lock_and_read(checkpoint, path, topic);
+
 	if (checkpoint->http_text != NULL) {
-		tool_say("%s holds an HTTP position, which only topics --checkpoint reads; give this command a file of its own",
+		tool_say("%s holds an HTTP position, which only topics and seek read; give this command a file of its own",
 		    path);
 		return TOOL_USAGE;
 	}

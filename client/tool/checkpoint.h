@@ -40,6 +40,10 @@ struct checkpoint {
 int checkpoint_read(struct checkpoint *checkpoint, const char *path, const char *topic);
 /* The same, to be saved: locks it, and saves it, so that what would fail later fails now. Refuses an HTTP position. */
 int checkpoint_open(struct checkpoint *checkpoint, const char *path, const char *topic);
+/* Like checkpoint_read, but locks the file first. Writes nothing. */
+int checkpoint_lock(struct checkpoint *checkpoint, const char *path, const char *topic);
+/* Adds FILE.fingerprints to a checkpoint that was only read or locked. Returns an enum tool_exit. */
+int checkpoint_read_fingerprints(struct checkpoint *checkpoint);
 /* Notes a selection (NULL: all) beside an open checkpoint. Returns an enum tool_exit. */
 int checkpoint_select(struct checkpoint *checkpoint, const char *selection);
 void checkpoint_close(struct checkpoint *checkpoint);
@@ -52,11 +56,19 @@ int64_t checkpoint_resume_offset(const struct checkpoint *checkpoint, const stru
 int checkpoint_set(struct checkpoint *checkpoint, int32_t partition, int64_t next);
 /* Like checkpoint_set, to the offset after a record that was read. */
 int checkpoint_set_after(struct checkpoint *checkpoint, int32_t partition, const struct lb_fingerprint *last);
+/* Like checkpoint_set, with the place's offset and fingerprint. */
+int checkpoint_set_place(struct checkpoint *checkpoint, const struct place *place);
+/* Does the partition have an offset, or a place that is a time? */
+static inline bool
+checkpoint_holds(const struct checkpoint *checkpoint, int32_t partition)
+{
+	return checkpoint_get(checkpoint, partition) >= 0 || position_find(&checkpoint->http, partition) != NULL;
+}
 /* Does it keep any position? */
 bool checkpoint_is_empty(const struct checkpoint *checkpoint);
 /* Has a run saved positions without a selection? A partition that the file lacks was then probably added later. */
 bool checkpoint_has_read_all(const struct checkpoint *checkpoint);
-/* Returns 0, or -1, having said why. */
+/* Saves the positions, or http_text if it is set. Returns 0, or -1, having said why. */
 int checkpoint_save(struct checkpoint *checkpoint);
 
 #endif

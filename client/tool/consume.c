@@ -527,9 +527,10 @@ judge_failure(const struct consume *consume)
 	int result = verb_report_failure(consume->options, failure);
 
 	if (failure->code == LB_OFFSET_OUT_OF_RANGE && consume->options->from == OPTIONS_FROM_CHECKPOINT)
-		tool_say("%s does not fit this log: check the broker's address and data, or run once with %s/%d --from earliest; "
-		    "after a restore, see \"Rewind consumers\" in logbroker-operations(7)",
-		    consume->options->checkpoint, consume->topic, failure->partition);
+		tool_say("%s does not fit this log: check the broker's address and data, or run %s %s/%d --to earliest; "
+		    "after a restore, see \"Rewind consumers\" in logbroker-operations(7) for seek --at-most",
+		    consume->options->checkpoint, verb_format_seek(consume->options, consume->options->checkpoint), consume->topic,
+		    failure->partition);
 	if (failure->code == LB_GAP)
 		tool_say("to continue after the missing records, read with --on-gap earliest%s",
 		    consume->options->read_linger_ms > 0 ? "; retention must keep records for longer than --linger" : "");

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/tool/selection.h"
@@ -57,11 +58,38 @@ follower_decode(struct checkpoint *checkpoint, const struct options *options)
 			tool_say("%s: no topic has a partition %d; correct that place", checkpoint->path, (int)place->partition);
 			return TOOL_USAGE;
 		}
-		if (selection_has(checkpoint->selection, place->partition) &&
-		    checkpoint_set(checkpoint, place->partition, place->offset) != 0)
+		if (selection_has(checkpoint->selection, place->partition) && checkpoint_set_place(checkpoint, place) != 0)
 			return TOOL_INTERNAL;
 	}
 	return TOOL_DONE;
+}
+
+static void
+format_plain(const struct position *position, char *text)
+{
+	for (int i = 0; i < position->count; i++) {
+		if (i > 0)
+			*text++ = ',';
+		text += strlen(position_format_place(&position->places[i], text));
+	}
+}
+
+int
+follower_encode(struct checkpoint *checkpoint)
+{
+	char *text = malloc(POSITION_TEXT_BYTES);
+
+	if (text == NULL) {
+		tool_say("out of memory");
+		return -1;
+	}
+	if (position_is_plain(checkpoint->http_text))
+		format_plain(&checkpoint->http, text);
+	else
+		position_format(&checkpoint->http, checkpoint->topic, text);
+	free(checkpoint->http_text);
+	checkpoint->http_text = text;
+	return 0;
 }
 
 int

@@ -1,4 +1,4 @@
-/* Turns the position of an HTTP follower, which checkpoint_read has found in a file, into the offsets of a checkpoint. */
+/* Turns the position of an HTTP follower, which checkpoint_read has found in a file, into a checkpoint's offsets, and back. */
 #ifndef CLIENT_FOLLOWER_H
 #define CLIENT_FOLLOWER_H
 
@@ -7,6 +7,9 @@
 
 /* Finds the position's topic among the operands, and sets the offsets that need no broker. Returns an enum tool_exit. */
 int follower_decode(struct checkpoint *checkpoint, const struct options *options);
+
+/* Replaces http_text with the places, in the form that it has now. Returns 0, or -1 after it has reported a lack of memory. */
+int follower_encode(struct checkpoint *checkpoint);
 
 /*
  * Sets the other offsets to where the gateway would start now. Does nothing for an ordinary checkpoint.

@@ -47,6 +47,11 @@ static const struct verb verbs[] = {
 	    "  logbroker topics --checkpoint /var/lib/job/events\n"
 	    "  logbroker topics --checkpoint /var/lib/job/events -o prometheus\n",
 	    VERB_TOPICS, 0, INT32_MAX, verb_topics },
+	{ "seek", "TOPIC[/PARTITION]", "show how a reader's saved positions would move; --apply moves them",
+	    "  logbroker seek --checkpoint /var/lib/mailer orders --since '2026-01-31 14:00'\n"
+	    "  logbroker seek --checkpoint /var/lib/mailer orders/0 --to 269 --apply\n"
+	    "  logbroker seek --checkpoint /srv/job/pos events --at-most 0:17,1:250 --apply\n",
+	    VERB_SEEK, 1, 1, verb_seek },
 	{ "ping", "", "check that the broker answers, and print the response time",
 	    "  logbroker -b unix:/run/logbroker/broker.sock --timeout 2s ping\n"
 	    "  logbroker ping --check\n",
@@ -117,7 +122,8 @@ print_verbs(const char *heading, unsigned bits)
 static void
 print_program_help(void)
 {
-	const unsigned records = VERB_PRODUCE | VERB_READERS | VERB_TOPICS, files = VERB_BACKUP | VERB_RESTORE | VERB_OFFLINE;
+	const unsigned records = VERB_PRODUCE | VERB_READERS | VERB_TOPICS | VERB_SEEK;
+	const unsigned files = VERB_BACKUP | VERB_RESTORE | VERB_OFFLINE;
 
 	printf("usage: logbroker [options] VERB ...\n");
 	print_verbs("Write and read records", records);

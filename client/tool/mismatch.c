@@ -5,7 +5,12 @@
 #include <string.h>
 
 #include "client/shared/tool.h"
+#include "client/tool/fingerprint.h"
 #include "client/tool/selection.h"
+#include "common/clock.h"
+
+#define REWIND_ADVICE \
+	"check the broker's address and data; after a restore, see \"Rewind consumers\" in logbroker-operations(7) for seek --at-most"
 
 static void
 report_no_position(const struct checkpoint *checkpoint, int32_t partition)
@@ -69,12 +74,38 @@ mismatch_report_positions(const struct checkpoint *checkpoint, const struct lb_t
 			    partition->log_start_offset - 1, checkpoint->is_directory ? "run the consumer" :
 			    checkpoint->http_text != NULL ? "read with on_gap=earliest" : "read with --on-gap earliest");
 		else if (partition->high_watermark >= 0 && position > partition->high_watermark)
-			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; "
-			    "check the broker's address and data; "
-			    "after a restore, see \"Rewind consumers\" in logbroker-operations(7)",
+			tool_say("%s: %s/%d: position %" PRId64 " is beyond the log end %" PRId64 "; " REWIND_ADVICE,
 			    checkpoint->path, topic->name, i, position, partition->high_watermark);
 	}
 	return reached;
+}
+
+void
+mismatch_report_fingerprints(struct checkpoint *checkpoint, const struct lb_topic_metadata *topic, const struct options *options,
+    int64_t deadline_ns)
+{
+	struct lb_connection_options how = lb_connection_defaults();
+	struct lb_connection *connection = NULL;
+
+	tool_mute(true);	/* A user who reports the lag may be unable to read that file. */
+	checkpoint_read_fingerprints(checkpoint);
+	tool_mute(false);
+	for (int32_t i = 0; i < checkpoint->count && i < topic->partition_count; i++) {
+		const struct checkpoint_position *position = &checkpoint->positions[i];
+		bool differs;
+
+		if (position->last.bytes == 0 || lb_metadata_status(topic, i) == LB_PARTITION_CLOSED)
+			continue;
+		how.timeout_ms = (int)((deadline_ns - clock_now_ns()) / CLOCK_NS_PER_MS);
+		if (how.timeout_ms <= 0 || (connection == NULL && lb_connection_open(&connection, options->address, &how, NULL) != LB_OK))
+			break;
+		if (fingerprint_compare(connection, topic, i, &position->last, &differs, NULL) != LB_OK)
+			break;
+		if (differs)
+			tool_say("%s: %s/%d: position %" PRId64 " is from another log, so its lag is wrong; " REWIND_ADVICE,
+			    checkpoint->path, topic->name, i, position->next);
+	}
+	lb_connection_free(connection);
 }
 
 void

@@ -36,6 +36,7 @@ static const char *const acks[] = { [LB_ACK_NONE] = "none", [LB_ACK_WRITTEN] = "
 static const char *const starts[] = { [OPTIONS_FROM_EARLIEST] = "earliest", [OPTIONS_FROM_LATEST] = "latest",
 	[OPTIONS_FROM_CHECKPOINT] = "checkpoint", NULL };
 static const char *const ends[] = { [OPTIONS_TO_END] = "end", [OPTIONS_TO_NEVER] = "never", NULL };
+static const char *const targets[] = { "earliest", "end", NULL };
 static const char *const gaps[] = { [LB_GAP_FAIL] = "fail", [LB_GAP_EARLIEST] = "earliest", [LB_GAP_LATEST] = "latest", NULL };
 static const char *const timeouts[] = { "off", NULL };
 static const char *const bad_records[] = { "fail", "skip", NULL };
@@ -306,6 +307,20 @@ set_to(struct options *options, const char *value)
 		options->to = OPTIONS_TO_OFFSET;
 	else
 		return "must be end, never or an offset";
+	return NULL;
+}
+
+static const char *
+set_seek_to(struct options *options, const char *value)
+{
+	options->seek_to = value;
+	return NULL;
+}
+
+static const char *
+set_seek_at_most(struct options *options, const char *value)
+{
+	options->seek_at_most = value;
 	return NULL;
 }
 
@@ -638,6 +653,11 @@ static const struct option option_table[] = {
 	{ "--before", "LIMIT", VERB_TRIM, set_before, NULL, "records before an offset, or a time: 7d (ago), yesterday or @SECONDS" },
 	{ "--all", NULL, VERB_TRIM, set_all, NULL, "all records that exist now" },
 	{ "--apply", NULL, VERB_TRIM, set_apply, NULL, "remove the records; without it, only show what would go" },
+	{ "--checkpoint", "PATH", VERB_SEEK, set_checkpoint, NULL, "a consumer's directory, a follower's file or a checkpoint" },
+	{ "--to", "WHERE", VERB_SEEK, set_seek_to, targets, "earliest, end, an offset, or a position such as 0:17,1:250" },
+	{ "--since", "WHEN", VERB_SEEK, set_since, NULL, "only move back, to a time: 10m (ago), 14:05, yesterday or ISO 8601" },
+	{ "--at-most", "POSITION", VERB_SEEK, set_seek_at_most, NULL, "only move back, to the position that restore printed" },
+	{ "--apply", NULL, VERB_SEEK, set_apply, NULL, "save the new positions; without it, only show them" },
 	{ "--quick", NULL, VERB_BACKUP, set_quick, NULL, "do not verify what earlier runs have copied" },
 	{ "--keep-damaged", NULL, VERB_BACKUP, set_keep_damaged, NULL, "also copy a log with damaged records; the exit status stays 6" },
 	{ "--continuous", NULL, VERB_BACKUP, set_continuous, NULL, "send new records until stopped; DEST may be rclone:REMOTE:PATH" },
@@ -976,6 +996,18 @@ find_backup_contradiction(const struct options *options)
 	return NULL;
 }
 
+static const char *
+find_seek_contradiction(const struct options *options)
+{
+	if (options->checkpoint == NULL)
+		return "seek needs --checkpoint PATH: a consumer's directory, a follower's file or a checkpoint";
+	if ((options->seek_to != NULL) + (options->since_ms >= 0) + (options->seek_at_most != NULL) != 1)
+		return "seek needs exactly one of --to, --since and --at-most";
+	if (options->since_ms > options->now_ms + 1000)		/* --times rounds up */
+		return "--since is in the future; 10m means ten minutes ago, and 14:05 means today";
+	return NULL;
+}
+
 /* What is said of two options, or of one and the verb; NULL: nothing is wrong. */
 static const char *
 find_contradiction(const struct verb *verb, const struct options *options)
@@ -990,6 +1022,8 @@ find_contradiction(const struct verb *verb, const struct options *options)
 		return find_expect_contradiction(options);
 	if (verb->bit == VERB_BACKUP && find_backup_contradiction(options) != NULL)
 		return find_backup_contradiction(options);
+	if (verb->bit == VERB_SEEK && find_seek_contradiction(options) != NULL)
+		return find_seek_contradiction(options);
 	if (options->list && (options->operand_count != 1 || options->at != NULL || options->positions != NULL))
 		return "--list takes only DEST, and no DATA_DIR, --at or --positions";
 	if (placements > 1)
@@ -1049,7 +1083,7 @@ check_together(const struct verb *verb, const struct options *options)
 	return OPTIONS_WRONG;
 }
 
-/* Turns TOPIC/N into TOPIC and -p N, for produce, bench and trim. Leaves anything else to the check of the topic's name. */
+/* Turns TOPIC/N into TOPIC and -p N, for produce, bench, trim and seek. Leaves anything else to the check of the topic's name. */
 static enum options_wish
 split_partition(char *topic, struct options *options)
 {
@@ -1099,7 +1133,7 @@ options_read(int argc, char **argv, const struct verb *verbs, const struct verb 
 		tool_say("usage: logbroker [options] VERB ... (logbroker -h lists the verbs)");
 		return OPTIONS_WRONG;
 	}
-	if (((*verb)->bit & (VERB_PRODUCE | VERB_BENCH | VERB_TRIM)) != 0 && options->operand_count >= (*verb)->operands_min)
+	if (((*verb)->bit & (VERB_PRODUCE | VERB_BENCH | VERB_TRIM | VERB_SEEK)) != 0 && options->operand_count >= (*verb)->operands_min)
 		wish = split_partition(options->operands[(*verb)->operands_min - 1], options);
 	if (wish == OPTIONS_RUN)
 		wish = check_together(*verb, options);

@@ -15,7 +15,11 @@
 #include "common/number.h"
 #include "common/signature.h"
 
-enum { TEXT_BYTES = 4096, READINGS_MAX = 10 };
+enum {
+	TEXT_BYTES = 4096,
+	READINGS_MAX = 10,
+	SAVE_BYTES = 64,	/* A save lies within one sector, so a power cut leaves it whole. */
+};
 
 struct file {
 	char path[PATH_MAX + 16];
@@ -110,7 +114,7 @@ read_place(struct checkpoint *checkpoint, int32_t partition)
 		return TOOL_USAGE;
 	}
 	checkpoint->http.places[checkpoint->http.count++] = place;
-	return checkpoint_set(checkpoint, partition, place.offset) == 0 ? TOOL_DONE : TOOL_INTERNAL;
+	return checkpoint_set_place(checkpoint, &place) == 0 ? TOOL_DONE : TOOL_INTERNAL;
 }
 
 int
@@ -131,4 +135,15 @@ shares_read(struct checkpoint *checkpoint, const char *path)
 	for (int32_t partition = 0; partition < count && result == TOOL_DONE; partition++)
 		result = read_place(checkpoint, partition);
 	return result;
+}
+
+int
+shares_write(int fd, const struct place *place)
+{
+	char text[POSITION_PLACE_BYTES], line[SAVE_BYTES + 1];
+
+	position_format_place(place, text);
+	snprintf(line, sizeof(line), "%-*.*s\n", SAVE_BYTES - 1, SAVE_BYTES - 1, text + strcspn(text, ":") + 1);
+	errno = ENOSPC;		/* for a short write */
+	return pwrite(fd, line, SAVE_BYTES, 0) == SAVE_BYTES && ftruncate(fd, SAVE_BYTES) == 0 ? fsync(fd) : -1;
 }

@@ -8,6 +8,8 @@
  * -o prometheus lists only the checkpoints; see textfile.h.
  * A topic with several checkpoints is listed once for each.
  */
+#include <sys/param.h>
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -527,6 +529,21 @@ print_with_times(struct topics *topics)
 	return result != TOOL_DONE ? result : topics->ages.result;
 }
 
+/* This check needs each partition's worker and disk. So it comes after the output, and has little time. */
+static void
+check_fingerprints(struct topics *topics)
+{
+	enum { CHECK_MS = 5000 };
+	int64_t deadline_ns = clock_now_ns() + MIN(topics->options->timeout_ms, CHECK_MS) * (int64_t)CLOCK_NS_PER_MS;
+
+	for (int i = 0; i < topics->checkpoint_count; i++) {
+		const struct lb_topic_metadata *topic = find_topic(topics, topics->checkpoints[i].topic);
+
+		if (topic != NULL)
+			mismatch_report_fingerprints(&topics->checkpoints[i], topic, topics->options, deadline_ns);
+	}
+}
+
 static int
 list(struct topics *topics)
 {
@@ -539,6 +556,7 @@ list(struct topics *topics)
 		printed = print_metrics(topics, result);
 	else
 		printed = topics->options->times ? print_with_times(topics) : print_all(topics);
+	check_fingerprints(topics);
 	ages_free(&topics->ages);
 	for (int32_t i = 0; i < topics->answer_count; i++)
 		lb_metadata_free(topics->answers[i]);

@@ -4,6 +4,7 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -94,6 +95,34 @@ report_unknown_topic(const struct options *options, const char *topic)
 	return unknown;
 }
 
+/* Appends " OPTION VALUE" to `to`, which needs four bytes for each of the value's first PATH_MAX. Returns the new end. */
+static char *
+put_option(char *to, const char *option, const char *value)
+{
+	static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789/._-:@,+";
+	const char *quote = value[strspn(value, plain)] != '\0' ? "'" : "";
+
+	to = stpcpy(stpcpy(to, option), quote);
+	for (size_t i = 0; value[i] != '\0' && i < PATH_MAX; i++) {
+		if (value[i] == '\'')
+			to = stpcpy(to, "'\\'");
+		*to++ = value[i];
+	}
+	return stpcpy(to, quote);
+}
+
+const char *
+verb_format_seek(const struct options *options, const char *path)
+{
+	static char command[2 * 4 * PATH_MAX + 64];
+	char *to = stpcpy(command, "logbroker seek");
+
+	if (strcmp(options->address, "127.0.0.1:9092") != 0)
+		to = put_option(to, " -b ", options->address);
+	put_option(to, " --checkpoint ", path);
+	return command;
+}
+
 int
 verb_report_failure(const struct options *options, const struct lb_error *error)
 {
@@ -105,8 +134,9 @@ verb_report_failure(const struct options *options, const struct lb_error *error)
 	if (error->code == LB_STORAGE_FAILURE)
 		tool_say("a partition cannot be opened, read or written; the broker's log names it and says why");
 	if (error->code == LB_CORRUPT_RECORD && error->offset >= 0 && options->checkpoint != NULL)
-		tool_say("to skip this record, write 'partition %d %" PRId64 "' into %s; to list all damage, run logbroker verify "
-		    "on the data directory", (int)error->partition, error->offset + 1, options->checkpoint);
+		tool_say("to skip this record, run %s %s/%d --to %" PRId64 "; to list all damage, run logbroker verify "
+		    "on the data directory", verb_format_seek(options, options->checkpoint), error->topic, (int)error->partition,
+		    error->offset + 1);
 	else if (error->code == LB_CORRUPT_RECORD && error->offset >= 0)
 		tool_say("to skip this record, read %s/%d --from %" PRId64 "; to list all damage, run logbroker verify "
 		    "on the data directory", error->topic, (int)error->partition, error->offset + 1);

@@ -265,7 +265,7 @@ options_of_program(char *set, size_t size)
 {
 	static const char *const helps[] = { "produce -h", "consume -h", "replay -h", "follow -h", "tail -h", "topics -h",
 		"ping -h", "bench -h", "dump -h", "verify -h", "repair -h", "status -h", "restart-worker -h", "reload -h", "backup -h",
-		"trim -h", "clients -h", "restore -h" };
+		"trim -h", "clients -h", "restore -h", "seek -h" };
 
 	for (size_t i = 0; i < sizeof helps / sizeof helps[0]; i++) {
 		struct run help = { 0 };
@@ -888,7 +888,8 @@ START_TEST(bug_J1_exit_6_damaged_record_is_reported_after_the_good_ones)
 	expect_said("to skip this record, read t/1 --from 4; ");
 	make_kept();
 	run_tool(&run, fake.address, with_kept("consume --checkpoint %s t"), "", 0);
-	expect_said("to skip this record, write 'partition 1 4' into ");
+	expect_said("to skip this record, run logbroker seek -b ");
+	expect_said(" t/1 --to 4; ");
 	remove_kept();
 	good_run("consume --from 4 t/1", "");
 	expect_out("4\n5\n6\n7\n8\n9\n");

@@ -110,6 +110,8 @@ report_result(const struct restore *restore, enum options_output form)
 {
 	int result = summary_print(&restore->catalog, form);
 
+	if (result == TOOL_DONE)
+		result = summary_print_positions(&restore->catalog);
 	if (restore->damaged) {
 		tool_say("everything was restored, with the damaged records; run logbroker verify %s before you start the broker",
 		    restore->staging.data.path);

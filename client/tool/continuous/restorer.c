@@ -302,6 +302,8 @@ report_result(const struct restorer *r)
 	const struct label *last = get_last_piece(r);
 	int result = summary_print(&r->catalog, r->options->output);
 
+	if (result == TOOL_DONE)
+		result = summary_print_positions(&r->catalog);
 	trouble_log_lines("the writer noted: ", r->rebuild.notices, NULL);
 	trouble_log_lines("late: ", r->rebuild.lacks, NULL);
 	staging_report_owner(&r->staging);

@@ -1,0 +1,102 @@
+/* See preview.h. */
+#include "client/tool/seek/preview.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "client/shared/output.h"
+#include "client/tool/verb.h"
+
+static void
+print_row(struct output *output, const struct move *move)
+{
+	output_print(output, "%9d %12" PRId64 " %12" PRId64, move->to.partition, move->from, move->to.offset);
+	if (move->is_foreign)
+		output_print(output, " %12s %12s\n", "-", "-");
+	else
+		output_print(output, " %12" PRId64 " %12" PRId64 "\n", move->repeated, move->skipped);
+}
+
+static void
+print_object(struct output *output, const struct move *move)
+{
+	output_print(output, "{\"partition\":%d,\"old\":%" PRId64 ",\"new\":%" PRId64, move->to.partition, move->from,
+	    move->to.offset);
+	if (move->is_foreign)
+		output_print(output, ",\"repeated\":null,\"skipped\":null}");
+	else
+		output_print(output, ",\"repeated\":%" PRId64 ",\"skipped\":%" PRId64 "}", move->repeated, move->skipped);
+}
+
+static void
+print_moves(struct output *output, const struct moves *moves, enum options_output form)
+{
+	bool is_array = form == OPTIONS_OUTPUT_JSON;
+
+	if (form == OPTIONS_OUTPUT_TEXT) {
+		output_print(output, "%9s %12s %12s %12s %12s\n", "PARTITION", "OLD", "NEW", "REPEATED", "SKIPPED");
+		for (int i = 0; i < moves->count; i++)
+			print_row(output, &moves->list[i]);
+		return;
+	}
+	output_print(output, "%s", is_array ? "[" : "");
+	for (int i = 0; i < moves->count; i++) {
+		if (i > 0)
+			output_print(output, is_array ? ",\n" : "\n");
+		print_object(output, &moves->list[i]);
+	}
+	output_print(output, is_array ? "]\n" : "\n");
+}
+
+/* Returns false, and names the first such position, if seek could not move back to an old one. */
+static bool
+check_way_back(const struct moves *moves, const char *topic)
+{
+	for (const struct move *move = moves->list; move < moves->list + moves->count; move++) {
+		if (move->is_change && (move->is_foreign || move->is_gone)) {
+			tool_say("%s/%d: position %" PRId64 " is %s, so seek cannot move back to it", topic, move->to.partition,
+			    move->from, move->is_foreign ? "from another log" : "before the log start");
+			return false;
+		}
+	}
+	return true;
+}
+
+/* The line can be too long for tool_say. */
+static void
+print_undo(const struct moves *moves, const struct options *options)
+{
+	const char *topic = options->operands[0], *separator = " --to ";
+	bool looks_like_option = topic[0] == '-';
+
+	fprintf(stderr, "%s: to undo: %s", tool_name, verb_format_seek(options, options->checkpoint));
+	if (!looks_like_option)
+		fprintf(stderr, " %s", topic);
+	for (const struct move *move = moves->list; move < moves->list + moves->count; move++) {
+		if (move->is_change) {
+			fprintf(stderr, "%s%d:%" PRId64, separator, move->to.partition, move->from);
+			separator = ",";
+		}
+	}
+	fprintf(stderr, " --apply%s%s\n", looks_like_option ? " -- " : "", looks_like_option ? topic : "");
+}
+
+int
+preview_print(const struct moves *moves, const struct options *options)
+{
+	struct output output;
+	bool failed;
+
+	if (output_open(&output, STDOUT_FILENO) != 0)
+		return TOOL_INTERNAL;
+	print_moves(&output, moves, options->output);
+	output_flush(&output);
+	failed = output.failed;
+	output_free(&output);
+	if (failed)
+		return TOOL_INTERNAL;
+	if (moves->changes > 0 && check_way_back(moves, options->operands[0]) && options->apply)
+		print_undo(moves, options);
+	return TOOL_DONE;
+}
