@@ -12,6 +12,7 @@
 #include "client/shared/text.h"
 #include "client/shared/tool.h"
 #include "client/tool/command.h"
+#include "client/tool/verb.h"
 
 enum { WRITE_BYTES = 64 * 1024 };	/* The output is flushed at this size, so little is left to write after a signal. */
 
@@ -138,8 +139,9 @@ run_command(struct printer *printer, const struct lb_batch *batch)
 	fstat(STDOUT_FILENO, &before);
 	result = command_run(printer->options->exec, printer->output->fd, batch, printer->written, &printer->descriptors);
 	if (result == TOOL_COMMAND && printer->options->checkpoint != NULL)
-		tool_say("the next run repeats these records; to skip them, change the line in %s to 'partition %d %" PRId64 "'",
-		    printer->options->checkpoint, batch->partition, batch->base_offset + printer->written);
+		tool_say("the next run repeats these records; to skip them, run %s %s/%d --to %" PRId64,
+		    verb_format_seek(printer->options, printer->options->checkpoint), batch->topic, batch->partition,
+		    batch->base_offset + printer->written);
 	fstat(STDOUT_FILENO, &after);
 	fstat(STDERR_FILENO, &errors);
 	if (result != TOOL_DONE || after.st_size == before.st_size ||

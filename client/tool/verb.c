@@ -95,7 +95,7 @@ report_unknown_topic(const struct options *options, const char *topic)
 	return unknown;
 }
 
-/* Appends " OPTION VALUE" to `to`, which needs four bytes for each of the value's first PATH_MAX. Returns the new end. */
+/* Appends the option and its quoted value, which takes up to 4 * PATH_MAX + 2 bytes. Returns the new end. */
 static char *
 put_option(char *to, const char *option, const char *value)
 {

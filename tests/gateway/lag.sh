@@ -502,13 +502,11 @@ a_new_checkpoint_is_reported_once() {
 	stop_broker
 }
 
-a_failed_command_names_the_line_that_skips_its_records() {
-	local line
+a_failed_command_names_the_seek_that_skips_its_records() {
 	start_with 't = 2'
 	write 3 t/1
 	fails_with 10 't/1: the command of --exec exited with status 1; offsets 0 to 2' consume --checkpoint job --exec false t
-	line=$(sed -n "s/.*change the line in job to '\(.*\)'/\1/p" report.err)
-	sed -i "s/^partition 1 .*/$line/" job
+	sh -c "$(sed -n 's/.*to skip them, run //p' report.err) --apply" >out 2>seek.err
 	echo next | logbroker produce -a forced t/1
 	[ "$(logbroker consume --checkpoint job --exec cat t)" = next ]
 	stop_broker
@@ -520,7 +518,7 @@ check a_skip_counts_once
 check a_restarted_jobs_gap_counts_once
 check a_skip_names_its_offsets
 check a_new_checkpoint_is_reported_once
-check a_failed_command_names_the_line_that_skips_its_records
+check a_failed_command_names_the_seek_that_skips_its_records
 check a_plain_position_has_its_lag
 check a_consumers_directory_has_the_lag_of_all_partitions
 check the_cron_line_reports_a_late_follower_or_consumer
