@@ -38,8 +38,10 @@ fingerprint_compare(struct lb_connection *connection, const struct lb_topic_meta
     const struct lb_fingerprint *kept, bool *differs, struct lb_error *error)
 {
 	struct lb_fingerprint found = { 0 };
-	enum lb_code code = kept->bytes > 0 ? fingerprint_fetch(connection, topic, partition, kept->offset + 1, &found, error) : LB_OK;
+	enum lb_code code = LB_OK;
 
+	if (kept->bytes > 0)
+		code = fingerprint_fetch(connection, topic, partition, kept->offset + 1, &found, error);
 	*differs = found.bytes > 0 && (found.bytes != kept->bytes || found.crc != kept->crc);
 	return code;
 }

@@ -9,8 +9,8 @@
 #include "client/tool/selection.h"
 #include "common/clock.h"
 
-#define REWIND_ADVICE \
-	"check the broker's address and data; after a restore, see \"Rewind consumers\" in logbroker-operations(7) for seek --at-most"
+#define REWIND_ADVICE "check the broker's address and data; " \
+	"after a restore, see \"Rewind consumers\" in logbroker-operations(7) for seek --at-most"
 
 static void
 report_no_position(const struct checkpoint *checkpoint, int32_t partition)
@@ -97,7 +97,9 @@ mismatch_report_fingerprints(struct checkpoint *checkpoint, const struct lb_topi
 		if (position->last.bytes == 0 || lb_metadata_status(topic, i) == LB_PARTITION_CLOSED)
 			continue;
 		how.timeout_ms = (int)((deadline_ns - clock_now_ns()) / CLOCK_NS_PER_MS);
-		if (how.timeout_ms <= 0 || (connection == NULL && lb_connection_open(&connection, options->address, &how, NULL) != LB_OK))
+		if (how.timeout_ms <= 0)
+			break;
+		if (connection == NULL && lb_connection_open(&connection, options->address, &how, NULL) != LB_OK)
 			break;
 		if (fingerprint_compare(connection, topic, i, &position->last, &differs, NULL) != LB_OK)
 			break;

@@ -177,7 +177,7 @@ plan_topic(struct planner *p, struct moves *moves)
 
 	for (int32_t i = p->topic->partition_count; i < p->target->offsets.count; i++) {
 		if (checkpoint_get(&p->target->offsets, i) >= 0) {
-			tool_say("the position lists %s/%d, which does not exist; check that it is this topic's", p->topic->name, i);
+			tool_say("the position lists %s/%d, which does not exist; check the topic", p->topic->name, i);
 			return TOOL_RANGE;
 		}
 	}
@@ -195,6 +195,7 @@ moves_plan(struct moves *moves, struct checkpoint *saved, const struct target *t
 {
 	struct planner p = { .options = options, .target = target, .saved = saved };
 	struct lb_metadata *metadata = NULL;
+	const char *name = saved->topic;
 	int result = TOOL_DONE;
 
 	*moves = (struct moves){ .list = calloc((size_t)saved->count + 1, sizeof(struct move)) };
@@ -204,7 +205,7 @@ moves_plan(struct moves *moves, struct checkpoint *saved, const struct target *t
 	}
 	p.connection = verb_open_connection(options, &result);
 	if (p.connection != NULL)
-		result = check_call(&p, lb_connection_describe(p.connection, (const char *[]){ saved->topic }, 1, &metadata, &p.error));
+		result = check_call(&p, lb_connection_describe(p.connection, &name, 1, &metadata, &p.error));
 	if (metadata != NULL) {
 		p.topic = lb_metadata_find(metadata, saved->topic);
 		if (p.topic == NULL)

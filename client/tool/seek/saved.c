@@ -180,7 +180,8 @@ lock_follower(struct saved *saved)
 		return check_lock(name, errno);
 	snprintf(name, sizeof(name), "%s.locks", path);
 	if (access(name, F_OK) != 0)
-		tool_say("%s has no lock file, so seek cannot tell whether its follower runs; a running one overwrites the move", path);
+		tool_say("%s has no lock file, so seek cannot tell whether its follower runs; a running one overwrites the move",
+		    path);
 	return TOOL_DONE;
 }
 

@@ -18,7 +18,8 @@ target_names(const struct target *target, int32_t partition)
 bool
 target_chooses(const struct target *target, int32_t partition)
 {
-	return target_names(target, partition) && (target->kind != TARGET_OFFSETS || checkpoint_get(&target->offsets, partition) >= 0);
+	return target_names(target, partition) &&
+	    (target->kind != TARGET_OFFSETS || checkpoint_get(&target->offsets, partition) >= 0);
 }
 
 static int
@@ -80,7 +81,8 @@ parse_text(struct target *target, const char *text, const struct checkpoint *sav
 	int64_t offset = number_parse(text, INT64_MAX);
 
 	if (target->only_back && is_end) {
-		tool_say("--at-most %s would skip the records written since the restore; give the position that restore printed", text);
+		tool_say("--at-most %s would skip the records written since the restore; give the position that restore printed",
+		    text);
 		return TOOL_USAGE;
 	}
 	if (!target->only_back && (is_end || strcmp(text, "earliest") == 0)) {
