@@ -67,7 +67,8 @@ static const struct verb verbs[] = {
 	    VERB_VERIFY, 1, INT32_MAX, verb_verify },
 	{ "repair", "PATH...", "show torn ends and lost segments; --apply cuts the ends and accepts the losses",
 	    "  logbroker repair /var/lib/logbroker\n"
-	    "  logbroker repair --apply /var/lib/logbroker/events-0\n",
+	    "  logbroker repair --apply /var/lib/logbroker/events-0\n"
+	    "  logbroker repair --drop-damaged /var/lib/logbroker/events-0\n",
 	    VERB_REPAIR, 1, INT32_MAX, verb_repair },
 	{ "status", "", "show the broker's clients, workers, partitions and disk",
 	    "  logbroker status\n"

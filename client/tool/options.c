@@ -482,6 +482,14 @@ set_quick(struct options *options, const char *value)
 }
 
 static const char *
+set_drop_damaged(struct options *options, const char *value)
+{
+	(void)value;
+	options->drop_damaged = true;
+	return NULL;
+}
+
+static const char *
 set_keep_damaged(struct options *options, const char *value)
 {
 	(void)value;
@@ -650,6 +658,7 @@ static const struct option option_table[] = {
 	    "write the payloads and nothing else: lines, nul, len32 or none" },
 	{ "--format", "FORMAT", VERB_OFFLINE, set_format, formats, "record format: crc32c or plain [detected from the log]" },
 	{ "--apply", NULL, VERB_REPAIR, set_apply, NULL, "change the files; without it, only show the plan" },
+	{ "--drop-damaged", NULL, VERB_REPAIR, set_drop_damaged, NULL, "also turn damaged records into gaps; other offsets stay" },
 	{ "--before", "LIMIT", VERB_TRIM, set_before, NULL, "records before an offset, or a time: 7d (ago), yesterday or @SECONDS" },
 	{ "--all", NULL, VERB_TRIM, set_all, NULL, "all records that exist now" },
 	{ "--apply", NULL, VERB_TRIM, set_apply, NULL, "remove the records; without it, only show what would go" },

@@ -223,15 +223,15 @@ START_TEST(verify_of_a_damaged_log)
 	make_log(true);
 	flip(SECOND, 16 + 10);
 	expect_output("verify $/t-0", 6, "corruption: $/" SECOND ": position 16, offset 4: 16 bytes (a record whose sum does not "
-	    "fit), 1 record; good records in this file: 1 before, 1 behind; restore the file from a copy, or see "
-	    "logbroker-operations(7); until then the broker "
+	    "fit), 1 record; good records in this file: 1 before, 1 behind; restore the file from a copy, or stop the broker "
+	    "and run logbroker repair --drop-damaged; until then the broker "
 	    "serves what it can reach around this place\n"
 	    "$/t-0: corrupt: 3 segments, 8 records, 128 bytes, offsets 0 to before 9, crc32c\n");
 	expect_output("verify -o jsonl $/t-0", 6, "{\"type\":\"finding\",\"kind\":\"bad_record\",\"weight\":\"corruption\","
 	    "\"path\":\"$/t-0\",\"file\":\"00000000000000000003.log\",\"position\":16,\"offset\":4,\"bytes\":16,\"records\":1,"
 	    "\"text\":\"position 16, offset 4: 16 bytes (a record whose sum does not fit), 1 record; good records in this file: "
-	    "1 before, 1 behind\",\"to_do\":\"restore the file from a copy, or see "
-	    "logbroker-operations(7); until then the broker serves what it can reach "
+	    "1 before, 1 behind\",\"to_do\":\"restore the file from a copy, or stop the broker "
+	    "and run logbroker repair --drop-damaged; until then the broker serves what it can reach "
 	    "around this place\"}\n"
 	    "{\"type\":\"partition\",\"path\":\"$/t-0\",\"result\":\"corrupt\",\"record_format\":\"crc32c\",\"segments\":3,"
 	    "\"records\":8,\"bytes\":128,\"first_offset\":0,\"end_offset\":9,\"torn_bytes\":0,\"corruptions\":1,\"failures\":0,"

@@ -67,6 +67,14 @@ put_pair(struct writing *w, int64_t first, int64_t second)
 	put_bytes(w, bytes, sizeof(bytes));
 }
 
+static void
+put_header(struct writing *w)
+{
+	w->filled = HEADER_BYTES;
+	w->file = (struct index_file){ .point = w->file.point, .bytes = HEADER_BYTES,
+		.sum = index_file_put_header(w->buffer, w->base, w->format) };
+}
+
 /* Begins the chunk's sum with the sum before it. */
 static void
 put_head(struct writing *w, size_t count, size_t time_count)
@@ -178,9 +186,7 @@ write_first(struct writing *w)
 	w->fd = segment_create_file(w->dir_fd, temporary);
 	if (w->fd == -1)
 		return -1;
-	w->filled = HEADER_BYTES;
-	w->file = (struct index_file){ .point = w->file.point, .bytes = HEADER_BYTES,
-		.sum = index_file_put_header(w->buffer, w->base, w->format) };
+	put_header(w);
 	if (write_chunk(w) == 0 && syscalls.rename(w->dir_fd, temporary, name) == 0)
 		return 0;
 	error = errno;
@@ -206,6 +212,24 @@ write_next(struct writing *w)
 	if (file_bytes != -1 && file_bytes < position)
 		errno = ESTALE;
 	return file_close(w->fd, -1);
+}
+
+int
+index_writer_fill(int fd, enum record_format format, const struct index *index, const struct index_point *point,
+    struct times_range *range)
+{
+	struct writing w = { .base = index->marks[0].offset, .format = format, .marks = index->marks, .count = index->count,
+		.file.point = *point };
+	int done = times_copy(&w.times, point->times, w.base, point->end, point->last_append_ms);
+
+	if (done == 0) {
+		put_header(&w);
+		w.fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+		done = w.fd == -1 ? -1 : write_chunk(&w);
+	}
+	times_free(&w.times);
+	*range = w.file.range;
+	return done;
 }
 
 bool

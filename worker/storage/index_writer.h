@@ -12,6 +12,13 @@
 int index_writer_append(int dir_fd, int64_t base, enum record_format format, struct index_file *file,
     const struct index_point *point, const struct index_mark *marks, size_t count);
 
+/*
+ * Writes a whole index into the empty file `fd`, without a flush. `index` has all marks, and the point has times. Returns 0 with
+ * the range of those times, or -1 with errno.
+ */
+int index_writer_fill(int fd, enum record_format format, const struct index *index, const struct index_point *point,
+    struct times_range *range);
+
 /* Returns true if the next chunk replaces the file instead of extending it. */
 bool index_writer_replaces(const struct index_file *file);
 

@@ -24,6 +24,7 @@ report_file(struct examine *e, struct finding *finding, const char *name)
 {
 	finding->name = name;
 	finding->in_backup = e->in_backup;
+	finding->plain = e->record_format == RECORD_PLAIN;
 	finding->repairing = e->repairing;
 	e->findings[finding_weight(finding->kind)]++;
 	e->misplaced |= finding->kind == FINDING_MISNAMED || finding->kind == FINDING_OVERLAP || finding->kind == FINDING_BEYOND;
@@ -330,6 +331,7 @@ examine_segment(struct examine *e, struct survey *survey, int64_t base)
 	}
 	if (sealed && look.next < manifest_base_at(manifest, at + 1)) {
 		finding = finding_of_range(FINDING_ACCEPTED, look.next, manifest_base_at(manifest, at + 1));
+		finding.resume = finding.other;
 		report_file(e, &finding, "");
 	}
 	return 0;

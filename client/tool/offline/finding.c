@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 __attribute__((format(printf, 2, 3))) static void
 say(char *to, const char *format, ...)
@@ -138,6 +139,43 @@ say_accepted(const struct finding *f, char *to)
 }
 
 static void
+say_time(char *to, const char *before, int64_t ms)
+{
+	time_t seconds = (time_t)(ms / 1000);
+	char text[32];
+	struct tm tm;
+
+	if (gmtime_r(&seconds, &tm) != NULL && strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%SZ", &tm) > 0)
+		say(to, "%s%s", before, text);
+}
+
+static void
+say_drop(const struct finding *f, char *to)
+{
+	bool done = f->kind == FINDING_DROPPED;
+
+	say(to, "%s ", done ? "dropped" : "--apply would drop");
+	if (f->records == 1)
+		say(to, "offset %" PRId64 ": ", f->offset);
+	else if (f->records > 1)
+		say(to, "offsets %" PRId64 " to %" PRId64 ": ", f->offset, f->other - 1);
+	say(to, "%" PRId64 " bytes at position %" PRId64, f->bytes, f->position);
+	if (f->earliest_ms > 0) {
+		say_time(to, ", appended between ", f->earliest_ms);
+		say_time(to, " and ", f->latest_ms + 999);
+	}
+	if (f->why != NULL && f->why[0] != '\0')
+		say(to, ", now in %s", f->why);
+	if (f->unnumbered > 0)
+		say(to, "; they include %" PRId64 " good record%s that cannot be numbered", f->unnumbered,
+		    f->unnumbered == 1 ? "" : "s");
+	if (f->last)
+		say(to, "; no file records a later end, so offsets from %" PRId64 " are reused", f->records > 0 ? f->other : f->offset);
+	if (f->loses_times)
+		say(to, "; the index is unusable, so the segment's other records lose their times");
+}
+
+static void
 say_continued(const struct finding *f, char *to)
 {
 	say(to, "created; the log continues at offset %" PRId64 ", the highest end that its files record", f->offset);
@@ -192,8 +230,10 @@ say_journaled(const struct finding *f, char *to)
 }
 
 static const char restore[] =
-    "restore the file from a copy, or see logbroker-operations(7); until then the broker serves what it can reach "
-    "around this place";
+    "restore the file from a copy, or stop the broker and run logbroker repair --drop-damaged; until then the broker serves "
+    "what it can reach around this place";
+static const char restore_only[] =
+    "restore the file from a copy, or see logbroker-repair(1); until then the broker serves what it can reach around this place";
 static const char store_anew[] = "the broker rebuilds it";
 static const char restore_or_accept[] =
     "stop the broker, then restore the file from a backup or accept the loss with logbroker repair --apply";
@@ -229,6 +269,8 @@ static const struct {
 	[FINDING_LOST] = { "lost_records", FINDING_CORRUPTION, say_lost, restore_or_accept, NULL },
 	[FINDING_BAD_JOURNAL] = { "bad_journal", FINDING_CORRUPTION, say_bad_journal,
 	    "check the disk; the next start restores the valid records", NULL },
+	[FINDING_WOULD_DROP] = { "would_drop", FINDING_CORRUPTION, say_drop, "", NULL },
+	[FINDING_DROPPED] = { "dropped", FINDING_CORRUPTION, say_drop, "", NULL },
 	[FINDING_MORE] = { "more", FINDING_CORRUPTION, say_more, restore, NULL },
 	[FINDING_CANNOT_OPEN] = { "cannot_open", FINDING_FAILURE, say_cannot_open,
 	    "run this as the broker's user or as root", NULL },
@@ -254,7 +296,7 @@ static const struct {
 	[FINDING_WRONG_LIST] = { "wrong_list", FINDING_NOTE, NULL, store_anew, "the manifest is damaged" },
 	[FINDING_RESIZED] = { "wrong_list", FINDING_NOTE, NULL, "compare it with a backup",
 	    "its records are valid, but the manifest lists another size" },
-	[FINDING_ACCEPTED] = { "accepted_loss", FINDING_NOTE, say_accepted, "to skip them, read TOPIC/N with --from", NULL },
+	[FINDING_ACCEPTED] = { "accepted_loss", FINDING_NOTE, say_accepted, "", NULL },
 	[FINDING_CONTINUED] = { "continued", FINDING_NOTE, say_continued, "rewind any consumer that has read further", NULL },
 	[FINDING_JOURNALED] = { "journaled", FINDING_NOTE, say_journaled, "start the broker, or run logbroker repair --apply", NULL },
 	[FINDING_REPLAYED] = { "replayed", FINDING_NOTE, say_journaled, "", NULL },
@@ -327,5 +369,9 @@ finding_remedy(const struct finding *finding)
 	if (finding->last && kinds[finding->kind].remedy == restore)
 		return "after a power cut, the next start repairs this: it cuts the log here and saves the rest in a .cut file; "
 		    "otherwise restore the file from a copy before that start";
+	if (kinds[finding->kind].remedy == restore && (finding->plain || finding->kind == FINDING_UNREADABLE))
+		return restore_only;
+	if (finding->kind == FINDING_SURPLUS && !finding->plain)
+		return "restore the file from a copy, or stop the broker and run logbroker repair --drop-damaged";
 	return kinds[finding->kind].remedy;
 }

@@ -23,6 +23,8 @@ enum finding_kind {
 	FINDING_SURPLUS,
 	FINDING_LOST,		/* records that had been forced to disk, as the segment's index says */
 	FINDING_BAD_JOURNAL,
+	FINDING_WOULD_DROP,	/* a range that repair --drop-damaged --apply removes */
+	FINDING_DROPPED,
 	FINDING_MORE,		/* more of it in one segment than are told one by one */
 	/* Nobody can say. */
 	FINDING_CANNOT_OPEN,
@@ -62,6 +64,11 @@ struct finding {
 	int64_t records;	/* concerned: damaged, missing, too many */
 	int64_t before, behind;	/* good records in the same segment */
 	int64_t other;		/* base of another segment: the next one, the original of a doubled one */
+	int64_t resume;		/* after a gap: the next offset that has a record, or the log end; else 0 */
+	int64_t unnumbered;	/* good records in a dropped range */
+	int64_t earliest_ms, latest_ms;	/* when the dropped records were appended; 0 = unknown */
+	bool loses_times;	/* a drop replaces an unusable index */
+	bool plain;		/* the log has no checksums */
 	enum record_verdict verdict;
 	bool length_only;	/* the payload of the record is good */
 	bool last;		/* of the last segment, which the broker's next start cuts there */
@@ -69,7 +76,7 @@ struct finding {
 	bool shortened;		/* at the end of a sealed segment that has lost bytes */
 	bool in_backup, repairing;	/* see struct examine */
 	int error;
-	const char *why;	/* an entry is foreign, or an index not believed; or a journal's name */
+	const char *why;	/* an entry is foreign, or an index not believed; or the name of a journal or .cut file */
 };
 
 /* Returns a finding whose numbers are unknown. */

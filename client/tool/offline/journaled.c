@@ -86,6 +86,8 @@ note_run(struct journaled *journaled, const struct journal_entry *run, enum repl
 	} else if (verdict != REPLAY_ERROR) {
 		return;
 	}
+	journaled->begin = (struct index_mark){ run->offset, run->position };
+	journaled->end = (struct index_mark){ run->end_offset, run->position + (int64_t)run->bytes };
 	add_finding(journaled, finding_of_range(kind, run->offset, run->end_offset), journal);
 }
 

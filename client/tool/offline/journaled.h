@@ -4,6 +4,7 @@
 
 #include "client/tool/offline/finding.h"
 #include "client/tool/offline/offline.h"
+#include "worker/storage/index.h"
 
 enum { JOURNALED_FINDINGS_MAX = 8 };
 
@@ -11,6 +12,7 @@ enum { JOURNALED_FINDINGS_MAX = 8 };
 struct journaled {
 	int64_t from, to;	/* positions in the active segment that the next start restores */
 	int64_t lost_end;	/* end offset of records that cannot be restored, because earlier ones are lost; else 0 */
+	struct index_mark begin, end;	/* of the records in either case */
 	bool failed;		/* the result is incomplete, so the log must not be changed */
 	struct finding findings[JOURNALED_FINDINGS_MAX];	/* valid until the next call */
 	int count;

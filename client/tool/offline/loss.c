@@ -67,6 +67,8 @@ trim_file(const struct examine *e, int fd, struct manifest_entry *entry, bool ac
 		entry->bytes = look.prefix_bytes;
 	} else if (active) {
 		entry->end += later_records;	/* these records may all be after the recovery point */
+	} else {
+		entry->span_ms = 0;		/* the file lacks its end, so drop.c must not count back from it */
 	}
 	return syscalls.fdatasync(fd);
 }
@@ -157,6 +159,7 @@ report_gaps(struct examine *e, const struct survey *survey, size_t count, const 
 		bool kept = at < result->count && result->sealed[at].base == entry.base;
 
 		finding = finding_of_range(FINDING_ACCEPTED, kept ? result->sealed[at].end : entry.base, entry.end);
+		finding.resume = manifest_base_at(result, manifest_seek(result, entry.end));
 		if (finding.records > 0)
 			examine_report(e, &finding, entry.base);
 	}

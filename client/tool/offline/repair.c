@@ -1,6 +1,6 @@
 /*
  * `logbroker repair`: replays journals and cuts a torn tail off the active segment, as the broker's start would, and accepts the
- * loss of missing and shortened segments. Without --apply it changes nothing. It only reports other damage.
+ * loss of missing and shortened segments. Without --apply it changes nothing. Other damage needs --drop-damaged.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/tool/offline/drop.h"
 #include "client/tool/offline/examine.h"
 #include "client/tool/offline/loss.h"
 #include "client/tool/offline/offline.h"
@@ -105,9 +106,9 @@ is_same_log(int data_fd, const char *name, int dir_fd)
 	return fstatat(data_fd, name, &a, 0) == 0 && fstat(dir_fd, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
 }
 
-/* Raises *end to the log's end in the clean-stop markers of `data_dir`. */
+/* Raises *stopped to the log's latest state in the clean-stop markers of `data_dir`. */
 static void
-raise_to_clean_stop(const char *data_dir, int dir_fd, int64_t *end)
+raise_to_clean_stop(const char *data_dir, int dir_fd, struct stop_state *stopped)
 {
 	DIR *dir = opendir(data_dir);
 
@@ -119,11 +120,21 @@ raise_to_clean_stop(const char *data_dir, int dir_fd, int64_t *end)
 		if (fnmatch("worker-*.stopped", file->d_name, 0) == 0)
 			stop_marker_read(&marker, dirfd(dir), file->d_name);
 		for (size_t i = 0; i < marker.count; i++)
-			if (marker.entries[i].state.end > *end && is_same_log(dirfd(dir), marker.entries[i].name, dir_fd))
-				*end = marker.entries[i].state.end;
+			if (marker.entries[i].state.end > stopped->end && is_same_log(dirfd(dir), marker.entries[i].name, dir_fd))
+				*stopped = marker.entries[i].state;
 		stop_marker_free(&marker);
 	}
 	closedir(dir);
+}
+
+static struct stop_state
+find_clean_stop(const struct offline_log *log)
+{
+	struct stop_state stopped = { 0 };
+
+	for (int i = 0; i < 2; i++)
+		raise_to_clean_stop(log->data_dirs[i], log->dir_fd, &stopped);
+	return stopped;
 }
 
 static void
@@ -133,8 +144,10 @@ accept_losses(const struct offline_log *log, struct examine *e)
 	int done = examine_survey(e, &survey);
 
 	if (done == 0 && loss_exists(e, &survey) && may_accept(log, e, &survey)) {
-		for (int i = 0; i < 2; i++)
-			raise_to_clean_stop(log->data_dirs[i], log->dir_fd, &survey.flushed_end);
+		struct stop_state stopped = find_clean_stop(log);
+
+		if (stopped.end > survey.flushed_end)
+			survey.flushed_end = stopped.end;
 		done = loss_accept(e, &survey);
 		if (done == 0)
 			tool_say("%s: the loss was accepted; keep any backup of this log, and back up to a new directory", log->path);
@@ -195,6 +208,33 @@ nobody(void *with)
 	return false;
 }
 
+/* Returns an exit code. If the survey fails, the examination reports that. */
+static int
+require_checksums(const struct offline_log *log, struct examine *e)
+{
+	struct survey survey;
+	bool plain, is_new;
+
+	if (examine_survey(e, &survey) == -1)
+		return TOOL_DONE;
+	plain = e->record_format == RECORD_PLAIN || survey.manifest.format == RECORD_PLAIN;
+	is_new = survey.verdict == SURVEY_NEW;
+	survey_free(&survey);
+	if (!plain)
+		return is_new || knows_format(log, e) ? TOOL_DONE : TOOL_USAGE;
+	tool_say("%s: --drop-damaged needs checksums to find the good records, but the record format is plain; nothing was changed. "
+	    "Restore a damaged segment from a backup", log->path);
+	return TOOL_USAGE;
+}
+
+static int
+examine_and_drop(const struct offline_log *log, struct examine *e)
+{
+	struct stop_state stopped = find_clean_stop(log);
+
+	return drop_damaged(e, log->path, &stopped);
+}
+
 static void
 repair_log(struct report *report, const struct options *options, const struct offline *offline, struct offline_log *log)
 {
@@ -202,16 +242,18 @@ repair_log(struct report *report, const struct options *options, const struct of
 		.repairing = options->apply, .found = report_finding, .found_with = report, .progress = { report_progress, report } };
 	int claimed = claim_log(options, log);
 
+	if (claimed == TOOL_DONE && options->drop_damaged)
+		claimed = require_checksums(log, &e);
 	report_failure(report, claimed);
 	if (claimed != TOOL_DONE)
 		return;
 	(options->apply ? journaled_restore : journaled_find)(&e.journaled, log);
 	report_log_begin(report, log);
-	if (examine_log(&e) == -1) {
+	if ((options->drop_damaged ? examine_and_drop(log, &e) : examine_log(&e)) == -1) {
 		tool_say("%s: cannot be read: %s", log->path, tool_explain(errno));
 		e.findings[FINDING_FAILURE]++;
 		e.last.base = -1;
-	} else if (e.journaled.failed) {
+	} else if (e.journaled.failed || (options->drop_damaged && e.findings[FINDING_FAILURE] > 0)) {
 		e.last.base = -1;
 	} else if (options->apply) {
 		accept_losses(log, &e);

@@ -9,12 +9,14 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "client/shared/text.h"
 #include "client/shared/tool.h"
 #include "common/clock.h"
+#include "common/topics.h"
 
 enum { SHOW_INTERVAL_MS = 200 };
 
@@ -83,12 +85,31 @@ put_json_number(struct output *output, const char *key, int64_t number)
 		output_print(output, ",\"%s\":%" PRId64, key, number);
 }
 
+/* Returns the remedy. For a gap, it is built in `to`, which has FINDING_TEXT_BYTES. */
+static const char *
+choose_remedy(const struct report *report, const struct finding *finding, char *to)
+{
+	char real[PATH_MAX];
+	const char *name = basename(report->path), *dash;
+
+	if (finding->resume <= 0 || finding->in_backup)
+		return finding_remedy(finding);
+	if (topics_parse_directory(name) < 0 && realpath(report->path, real) != NULL)
+		name = basename(real);
+	if (topics_parse_directory(name) < 0)
+		name = "TOPIC-N";
+	dash = strrchr(name, '-');
+	snprintf(to, FINDING_TEXT_BYTES, "to move a reader past the gap, run logbroker seek --checkpoint PATH %.*s/%s --to %" PRId64,
+	    (int)(dash - name), name, dash + 1, finding->resume);
+	return to;
+}
+
 static void
 put_finding_text(struct report *report, const struct finding *finding)
 {
 	struct output *output = &report->output;
-	const char *remedy = finding_remedy(finding);
-	char text[FINDING_TEXT_BYTES];
+	char text[FINDING_TEXT_BYTES], room[FINDING_TEXT_BYTES];
+	const char *remedy = choose_remedy(report, finding, room);
 
 	finding_text(finding, text);
 	output_print(output, "%s: ", finding_weight_name(finding_weight(finding->kind)));
@@ -119,8 +140,10 @@ put_finding_json(struct report *report, const struct finding *finding)
 	put_json_number(output, "bytes", finding->bytes);
 	put_json_number(output, "records", finding->records);
 	put_json_number(output, "next_base", finding->other);
+	if (finding->unnumbered > 0)
+		put_json_number(output, "good_records", finding->unnumbered);
 	put_json_text(output, "text", text);
-	put_json_text(output, "to_do", finding_remedy(finding));
+	put_json_text(output, "to_do", choose_remedy(report, finding, text));
 	output_print(output, "}%s", report->form == OPTIONS_OUTPUT_JSONL ? "\n" : "");
 }
 
