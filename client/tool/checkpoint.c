@@ -671,7 +671,8 @@ replace(const struct checkpoint *checkpoint)
 	char beside[PATH_MAX];
 	int fd, error;
 
-	if (!name_beside(beside, checkpoint, ".new"))
+	/* A follower that seek cannot lock out may write its own FILE.new meanwhile. */
+	if (!name_beside(beside, checkpoint, checkpoint->http_text != NULL ? ".seek" : ".new"))
 		return -1;
 	/* Who has the file's lock waits for one that is late, and will see it. */
 	fd = open_locked(beside, O_RDWR | O_CREAT, checkpoint->fd >= 0 ? LOCK_EX : LOCK_EX | LOCK_NB);

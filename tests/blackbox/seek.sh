@@ -254,7 +254,7 @@ owners_and_modes_stay() {
 nothing_is_written_through_a_link() {
 	begin
 	echo 9 >other
-	for name in checkpoint.new checkpoint.fingerprints.new follower.new directory/1; do
+	for name in checkpoint.new checkpoint.fingerprints.new follower.seek directory/1; do
 		ln -f "$1" "$PWD/other" job/$name
 	done
 	seek job/checkpoint t/0 --to 1 --apply
@@ -290,7 +290,7 @@ repeating_finishes_an_interrupted_move() {
 			for ((number = 1; ; number++, faults++)); do
 				seek "$path" t --to 0:7,1:8 --apply
 				seek_with_fault "$call" "$1" $number "$path" || break
-				[ $status -ne 0 ]
+				[ "$status" -ne 0 ]
 				[[ $(offsets_of "$path") == [72]\ [83] ]]
 				[ ! -s topics.err ]
 				[ "$(offsets_of "$path")" = '7 8' ] || grep -q 'to undo: .* --to 0:7,1:8 --apply$' seek.err
