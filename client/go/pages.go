@@ -146,8 +146,8 @@ func (a *answer) closedPartitions() string {
 func (g *gateway) warnOfClosed(a *answer) {
 	if closed := a.closedPartitions(); closed != g.closedPartitions {
 		if g.closedPartitions = closed; closed != "" {
-			g.warnings.write("%s: these partitions are closed or at a gap: %s; "+
-				"if this lasts, see the broker's log, which has the logbroker seek command for a gap", g.name, closed)
+			g.warnings.write("%s: these partitions are closed or at a gap: %s; if this lasts, see the broker's log, "+
+				"which has the logbroker seek command for a gap", g.name, closed)
 		}
 	}
 }

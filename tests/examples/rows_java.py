@@ -22,7 +22,7 @@ URL = "http://localhost:9094/topics/events"
 OPTIONS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"]  # cheaper starts
 JAVA = f"java {' '.join(OPTIONS)}"
 FOLLOW = f"exec {JAVA} Worker follow {URL} position"
-STEP_OVER = Session("loggateway.8", ">plain")
+STEP_OVER = Session("loggateway.8", "logbroker seek")
 UNKNOWN, NOT_STORED = ENDS.saying("outcome unknown"), ENDS.saying("NotStored")
 # The HTTP client loses the first body that has records, and reports no error.
 CARELESS_CLIENT = {"HttpResponse.BodyHandlers.ofByteArray()": """info -> HttpResponse.BodySubscribers.mapping(
@@ -93,7 +93,11 @@ class FailingRecord(Role):
         failed = subprocess.run(["java", *OPTIONS, "Worker.java", "follow", URL, "position"], capture_output=True, text=True)
         if failed.returncode != 1 or "partition 3, offset 17" not in failed.stderr or self.read_lag() != 19:
             raise Failure(f"it must name the record, and keep its position:\n{failed.stderr}")
-        run("bash", "-c", f"url={URL} file=position p=3 next=18; {STEP_OVER.text()}")
+        Path("billing.position").write_text(Path("position").read_text())
+        run("bash", "-c", STEP_OVER.text())
+        run("bash", "-c", re.findall("logbroker seek .*", failed.stderr)[0] + " --apply")
+        if Path("position").read_text() != Path("billing.position").read_text():
+            raise Failure("the printed command must do the same as the manual's")
         Path("position").write_text(f"\ufeff{Path('position').read_text().strip()}\r\n")  # as an editor on Windows saves it
         case.start()
         require(lambda: case.has_ended() or self.read_lag() == 0, "the saved position")
@@ -334,6 +338,9 @@ def a_running_worker_locks_its_file(case: Case) -> None:
     require(lambda: case.has_ended() or Path("position").exists(), "the first save")
     with serve_statuses([]) as url:  # Without the lock, the second worker ends with 404.
         expect_failure("another follower uses position", "follow", url, "position")
+    seek = subprocess.run(["logbroker", "seek", "--checkpoint", "position", "events", "--to=end", "--apply"], capture_output=True)
+    if seek.returncode != 9:
+        raise Failure(f"seek must exit with 9: {seek}")
 
 
 def make_row(name: str, role: Role, results: dict[str, Expected], command: str, edits: dict[str, str], timeout: int = 25) -> Row:

@@ -173,7 +173,7 @@ START_TEST(a_damaged_record_ends_the_answer_before_it)
 	procs_patch_file(path, 2 * 8 + 1, "B", 1);
 	web_expect_answer("GET /topics/t/0", NULL, NULL, 200, "Stream-Next-Offset: 00000000000000000001");
 	web_expect_answer("GET /topics/t/0?offset=1", NULL, NULL, 500, "offset 1 is damaged");
-	ck_assert_ptr_nonnull(strstr((char *)web.body.data, "logbroker seek --checkpoint PATH t/0 --to 2\n"));
+	web_expect_answer("GET /topics/t/0?offset=1", NULL, NULL, 500, "logbroker seek --checkpoint PATH t/0 --to 2");
 	web_expect_answer("GET /topics/t/0?offset=2", NULL, NULL, 200, "c\n");
 	session_end();
 }

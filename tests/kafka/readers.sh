@@ -88,7 +88,7 @@ logbroker.Topic(sys.argv[1]).consumer("job", until="now").run(lambda record: pri
 	start_gateway a b '' '' '' c
 	"${consumer[@]}" "$url" >handled 2>consumer.err && return 1
 	grep -q "500 offset 2 has no record in partition 0; to step over it, .*/job.* t/0 --to 5$" consumer.err
-	echo 5 >job/0
+	eval "$(grep -o 'logbroker seek --checkpoint .*' consumer.err) --apply" >seek.err 2>&1
 	"${consumer[@]}" "$url" >>handled 2>consumer.err
 	[ "$(xargs <handled)" = 'a b c' ]
 }

@@ -5,6 +5,7 @@ import shlex
 from pathlib import Path
 from typing import Any
 
+from case import run
 from drivers import Call, Handle
 from scene import Scene, check, same, until
 
@@ -78,6 +79,14 @@ def describe_rewind(path: Path) -> str:
 def describe_closed(partitions: str) -> str:
     return (f"these partitions are closed or at a gap: {partitions}; "
             "if this lasts, see the broker's log, which has the logbroker seek command for a gap")
+
+
+def apply_advice(message: str, **values: str) -> None:
+    """Gives a shell the last seek command in the message, with these values for its placeholders."""
+    commands = re.findall(r"logbroker seek --checkpoint .* --(?:to|at-most) \w+", message)
+    check(commands, f"no command in: {message}")
+    words = [values.get(word, word) for word in commands[-1].split(" ")]
+    run("sh", "-c", " ".join([*words, "--apply"]))
 
 
 def list_skips(scene: Scene) -> list[int]:

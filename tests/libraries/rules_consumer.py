@@ -5,7 +5,18 @@ import time
 from collections.abc import Callable
 
 from drivers import SLACK, Handle
-from jobs import DIRECTORY, RELEASE, Job, catch_up, check_handled_once, describe_closed, list_handled, list_skips, read_ledger, read_save
+from jobs import (
+    DIRECTORY,
+    RELEASE,
+    Job,
+    catch_up,
+    check_handled_once,
+    describe_closed,
+    list_handled,
+    list_skips,
+    read_ledger,
+    read_save,
+)
 from proxy import Proxy, Request, answer, forward, forward_after, hang, hang_up
 from scene import BOTH, Scene, check, make_records, rule, same, until
 

@@ -5,6 +5,7 @@ import itertools
 import os
 import re
 import shutil
+import subprocess
 import threading
 import time
 from pathlib import Path
@@ -17,6 +18,7 @@ from jobs import (
     RELEASE,
     SAVE_BYTES,
     Job,
+    apply_advice,
     catch_up,
     check_handled_once,
     describe_closed,
@@ -57,6 +59,10 @@ def list_steps(*names: str) -> list[str]:
         calls = [(step, Path(found[found.lastindex]).name) for step in CALLS if (found := re.search(CALLS[step], line))]
         steps += [f"{step} {name}" for step, name in calls[:1] if name in names]
     return steps
+
+
+def take_texts(follower: Handle) -> list[str]:
+    return [text for _, _, text in follower.do("next")["records"]]
 
 
 def check_order(steps: list[str], *expected: str) -> None:
@@ -406,10 +412,25 @@ def the_error_for_a_damaged_record_says_how_to_step_over_it(scene: Scene) -> Non
     scene.fill(["a", "b", "damaged", "c"], 1)
     scene.damage("damaged", 1)
     text = f"events: 500 the record at offset 2 is damaged in partition 1; {describe_step(DIRECTORY, 1, 3)}"
-    Job(scene.topic).run.fails("Refused", status=500, saying=text)
-    (DIRECTORY / "1").write_text("3\n")
+    apply_advice(Job(scene.topic).run.fails("Refused", status=500, saying=text).message)
     catch_up(scene.topic)
     same(list_handled(), ["a", "b", "c"], "the ledger")
+    file = Path("ann's $position").resolve()
+    follower = scene.topic.follow(file=str(file))
+    same(take_texts(follower), ["a", "b"], "the first batch")
+    apply_advice(follower.start("next").fails("Refused", status=500, saying=describe_step(file, 1, 3)).message)
+    same(take_texts(scene.topic.follow(file=str(file))), ["c"], "the batch after the step")
+
+
+@rule(50, partitions=2)
+def the_command_in_a_409_rewinds_a_consumer_and_a_follower(scene: Scene) -> None:
+    scene.fill(["a", "b", "c"], 1)
+    catch_up(scene.topic)
+    (DIRECTORY / "1").write_text("3:1:00000000")
+    Path("position").write_text("0:0,1:3:1:00000000")
+    for call in Job(scene.topic).run, scene.topic.follow(file="position").start("next"):
+        apply_advice(call.fails("Refused", status=409).message, POSITION="0:0,1:2")
+    same([catch_up(scene.topic), take_texts(scene.topic.follow(file="position"))], [["c"], ["c"]], "the records")
 
 
 @rule(50)
@@ -438,6 +459,31 @@ def a_consumer_waits_at_a_lost_segment_until_its_file_is_moved_on(scene: Scene) 
     (DIRECTORY / "1").write_text("2\n")
     catch_up(scene.topic)
     same(list_handled(), [records[0], records[2]], "the ledger")
+
+
+@rule(50, ini="[log]\nsegment_bytes = 4KiB")
+def at_an_accepted_loss_readers_read_the_other_partitions_until_seek(scene: Scene) -> None:
+    records = make_records(3, 4000)
+    for record in records:
+        scene.fill([record], 1)
+    with scene.outage():
+        sorted(scene.broker.data.glob("events-1/*.log"))[1].unlink()
+        subprocess.run(["logbroker", "repair", "--apply", scene.broker.data / "events-1"], capture_output=True)
+        run("logbroker", "verify", str(scene.broker.data))
+    job, follower = Job(scene.topic), scene.topic.follow(file="position")
+    job.await_save(1, 1)
+    same(take_texts(follower), records[:1], "the batch before the gap")
+    for partition in 0, 2:
+        scene.fill([f"other{partition}"], partition)
+        job.await_save(partition, 1)
+        same(take_texts(follower), [f"other{partition}"], "the batch of another partition")
+    until(lambda: scene.stderr().count(describe_closed("1")) >= 2, "the warning of each reader")
+    job.stop()
+    follower.do("stop")
+    follower.do("next")
+    for path in "state/mailer", "position":
+        apply_advice(scene.broker.log(), PATH=path)
+    same([catch_up(scene.topic), take_texts(scene.topic.follow(file="position"))], [records[2:]] * 2, "the records after the gap")
 
 
 @rule(51, all_drivers=True, languages=("python",), needs=("go", "node"), seconds=5)

@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 
 from drivers import PATIENCE, Handle
-from jobs import DIRECTORY, Job, catch_up, describe_closed, describe_step
+from jobs import DIRECTORY, Job, apply_advice, catch_up, describe_closed, describe_step
 from proxy import NOT_STORED, Request, answer, forward, hang
 from scene import WITH_PRODUCER, Scene, check, make_records, rule, same, until
 
@@ -168,8 +168,9 @@ def a_consumer_names_the_record_at_which_its_function_fails(scene: Scene) -> Non
     catch_up(topic)
     scene.fill(["a", "b", "bad", "c"], 3)
     same(Job(topic, fail_on="bad").run.fails("Function").message, "bad record", "the error")
-    (DIRECTORY / "3").write_text("3\n")
-    same(catch_up(topic, fail_on="bad"), ["c"], "the records after the edit")
+    until(lambda: "--to 3" in scene.stderr(), "the warning")
+    apply_advice(scene.stderr())
+    same(catch_up(topic, fail_on="bad"), ["c"], "the records after the step")
     expect_warnings(scene, f"NAME: the function failed at offset 2 in partition 3; {describe_step(DIRECTORY, 3, 3)}")
 
 
