@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs "Drop a damaged record" and "Undo an accepted loss" of logbroker-operations(7) as printed.
+# Runs the recipes of BACKUP AND REPAIR in logbroker-operations(7), as printed and with a mistyped value.
+# tests/clients/recipes.sh runs those for a library's consumer.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -11,15 +12,44 @@ systemctl() {
 	touch "$top/$1"
 }
 
-# print_recipe SECTION [NUMBERS]: prints the manual's commands with these numbers in place of the example's.
-print_recipe() {
-	sed -n "/^\.Ss $1/,/^\.Ed/p" "$manual" | sed -e '1,/^\.Bd/d; $d; s/^# //; s/\\e$/\\/' \
-	    -e "s|/var/lib/logbroker|$PWD/data|; s|/var/tmp|$PWD|; s/logbroker:/$(id -u)/; s/^file=.*/${2:-}/"
+runuser() {
+	"${@:4}"
 }
 
-read_numbers() {
-	logbroker verify -o jsonl data | grep bad_record | grep -oE '"(file|position|offset|bytes|records)":[^,]*' |
-	    tr -d '"' | tr ':\n' '= ' || :
+# type_recipe SECTION [EDIT]: runs the section's commands after this edit with sed. As in a terminal, a failure stops nothing.
+type_recipe() {
+	local top=$PWD
+	sed -nE "/^\.Ss $1/,/^\.S[sh] /{ s/^(\.Dl )?# //p; /^ /p }" "$manual" |
+	    sed -e 's/\\e$/\\/' -e "s/\\\\(aq/'/g" -e "${2:-}" \
+	    -e "s|/var/tmp|$PWD|; s|/backup/logbroker|$PWD/backup|; s|/var/lib/logbroker|$PWD/data|g; s|/srv/job|$PWD|" \
+	    -e "s/logbroker:/$(id -u)/" >recipe
+	[ -s recipe ]
+	rm -f start
+	(trap - ERR; set +e; eval "$(<recipe)"; echo $? >"$top/status") </dev/null >recipe.err 2>&1
+}
+
+sum_files() {
+	find data/*/ pos* -type f -exec cksum {} + | sort
+}
+
+# changes_nothing SECTION EDIT
+changes_nothing() {
+	sum_files >sums
+	type_recipe "$@"
+	sum_files | diff sums -
+}
+
+# fill_log [WRITE_MODE]: each of the 35 records contains its offset. The checkpoint pos is at offset 0.
+fill_log() {
+	topics=$'events = 2\n[log]\nsegment_bytes = 1KiB\nwrite_mode = '${1:-file}
+	start_broker
+	logbroker consume --checkpoint pos events
+	seq -f %092g 0 34 | logbroker produce -a forced --batch-records 5 --linger 20s events/0
+	seq -f %092g 100 109 | logbroker produce -a forced events/1
+}
+
+log_is_whole() {
+	logbroker consume events/0 | cmp - <(seq -f %092g 0 34)
 }
 
 # flip_bit OFFSET BYTE: segments hold ten records of 100 bytes.
@@ -29,20 +59,15 @@ flip_bit() {
 	printf %b "\\0$(printf %o $(($(od -An -tu1 -j$at -N1 "$file") ^ 2)))" | dd of="$file" bs=1 seek=$at conv=notrunc status=none
 }
 
-# other_records_keep_their_offsets OFFSET BYTE [WRITE_MODE]: each record contains its offset.
+# other_records_keep_their_offsets OFFSET BYTE [WRITE_MODE]
 other_records_keep_their_offsets() {
-	local top=$PWD topics=$'events = 1\n[log]\nsegment_bytes = 1KiB\nwrite_mode = '${3:-file}
-	start_broker
-	seq -f %092g 0 34 | logbroker produce -a forced --batch-records 5 --linger 20s events
+	fill_log "${3:-}"
 	stop_broker
 	flip_bit "$1" "$2"
-	print_recipe 'Drop a damaged record' "$(read_numbers)" >recipe
-	grep -q 'records=' recipe || sed -i '/^rest=/d; /^dd /,/rm manifest/d' recipe # verify could not count the records
-	(trap - ERR; set +e; eval "$(<recipe)") >recipe.err 2>&1
+	type_recipe 'Drop a damaged record'
 	[ -e start ]
-	[ -d "events-0.$1" ]
 	start_broker
-	seq -f %092g 35 36 | logbroker produce -a forced events
+	seq -f %092g 35 36 | logbroker produce -a forced events/0
 	logbroker backup backup >backup.err
 	stop_broker
 	rm -r data
@@ -81,13 +106,13 @@ accept_loss() {
 
 # an_accepted_loss_is_undone STATUS SPOILER BASE [BASE_THAT_STAYS_LOST]: verify gives STATUS; a file before the log is no damage.
 an_accepted_loss_is_undone() {
-	local top=$PWD verdict=$1
+	local verdict=$1
 	shift
 	accept_loss "$@"
 	cp -a "good/$(name_segment "$2")" data/events-0
 	has_status "$verdict" logbroker verify data >verify.err
 	grep -q "$(name_segment "$2").*Undo an accepted loss" verify.err
-	(trap - ERR; set +e; eval "$(print_recipe 'Undo an accepted loss')") >recipe.err 2>&1
+	type_recipe 'Undo an accepted loss'
 	[ -e start ]
 	start_broker
 	for base in 0 10 20 30 40 50; do
@@ -106,6 +131,122 @@ verify_says_how_to_salvage_a_stray_copy() {
 	logbroker dump --framing lines "${1##*/}" 2>dump.err | cmp - <(seq -f %092g 0 9)
 }
 
+# The typos name a missing path, an intact partition and an intact segment.
+a_segment_is_restored_after_mistyped_repairs() {
+	local section typo
+	fill_log
+	logbroker backup backup >backup.err
+	stop_broker
+	flip_bit 3 50
+	for section in 'Restore a segment' 'Drop a damaged record'; do
+		for typo in s/events-0/event-0/ s/events-0/events-1/; do
+			changes_nothing "$section" $typo
+			[ ! -e start ]
+		done
+	done
+	changes_nothing 'Restore a segment' s/00.log/10.log/
+	changes_nothing 'Undo an accepted loss' s/events-0/event-0/
+	type_recipe 'Undo an accepted loss' s/events-0/events-1/
+	type_recipe 'Restore a segment'
+	[ -e start ]
+	start_broker
+	logbroker consume events/1 | cmp - <(seq -f %092g 100 109)
+	log_is_whole
+	stop_broker
+}
+
+a_drop_is_undone() {
+	fill_log
+	logbroker backup backup >backup.err
+	stop_broker
+	flip_bit 3 50
+	type_recipe 'Drop a damaged record'
+	mv "$(name_segment 4)" .
+	type_recipe 'Restore a segment'
+	type_recipe 'Undo an accepted loss'
+	[ -e start ]
+	start_broker
+	log_is_whole
+	stop_broker
+}
+
+# The job reads up to the damage, and the recipe moves it to offset 14.
+a_job_gets_past_a_damaged_record() {
+	local section='Get past a damaged record' typo
+	fill_log
+	stop_broker
+	flip_bit 13 50
+	start_broker
+	has_status 6 logbroker consume --checkpoint pos events/0 >out 2>job.err
+	changes_nothing "$section"
+	for typo in s/14/41/ s/pos/post/ s/events/event/ 's|/0||'; do
+		changes_nothing "$section" "$typo; s/$/ --apply/"
+		[ "$(<status)" -ne 0 ]
+	done
+	type_recipe "$section" 's/$/ --apply/'
+	logbroker consume --checkpoint pos events/0 >>out
+	seq -f %092g 0 34 | sed 14d | cmp - out
+	stop_broker
+}
+
+# "Accept a lost segment" is the other recipe without its option.
+a_job_gets_past_a_lost_segment() {
+	fill_log
+	logbroker consume --checkpoint pos -n 10 events/0 >out
+	stop_broker
+	rm "$(name_segment 10)"
+	changes_nothing 'Drop a damaged record' 's/--drop-damaged//; s/events-0/events-1/'
+	[ ! -e start ]
+	type_recipe 'Drop a damaged record' s/--drop-damaged//
+	[ -e start ]
+	grep -q 'seek .*--to 20' recipe.err
+	start_broker
+	type_recipe 'Get past a damaged record' 's/14/20 --apply/'
+	logbroker consume --checkpoint pos events/0 >>out
+	seq -f %092g 0 34 | sed 11,20d | cmp - out
+	stop_broker
+}
+
+# After a failed cd, the recipe must not copy the files of the current directory.
+a_damaged_backup_gives_its_records() {
+	fill_log
+	logbroker backup backup >backup.err
+	stop_broker
+	mv data/events-1 .
+	rm -r data/* backup/backup.list
+	type_recipe 'Use a damaged backup' 's|/backup/logbroker|&s|'
+	[ ! -e data/events-1 ]
+	type_recipe 'Use a damaged backup'
+	[ "$(<status)" -eq 0 ]
+	start_broker
+	log_is_whole
+	stop_broker
+}
+
+# The typo is another partition's descriptor.
+a_deleted_active_segment_is_recovered() {
+	local section='Recover a deleted active segment' pid descriptor other
+	LOGBROKER_TEST_WORKERS=1 fill_log
+	pid=$(pgrep -P "$broker")
+	rm "$(name_segment 30)"
+	type_recipe "$section" "s/PID/$pid/; /fd=/,\$d"
+	descriptor=$(sed -n '1s/.* \([0-9]*\) -> .*/\1/p' recipe.err)
+	other=$(find "/proc/$pid/fd" -lname '*/events-1/*.log' -printf %f -quit)
+	type_recipe "$section" "s/PID/$pid/; s|/N;|/$other;|"
+	grep -q 'same file' recipe.err
+	type_recipe "$section" "s/PID/$pid/; s|/N;|/$descriptor;|"
+	kill_broker
+	start_broker
+	log_is_whole
+	stop_broker
+}
+
+check a_segment_is_restored_after_mistyped_repairs
+check a_drop_is_undone
+check a_job_gets_past_a_damaged_record
+check a_job_gets_past_a_lost_segment
+check a_damaged_backup_gives_its_records
+check a_deleted_active_segment_is_recovered
 check an_accepted_loss_is_undone 0 rm 0
 check an_accepted_loss_is_undone 0 rm 0 10
 check an_accepted_loss_is_undone 0 rm 0 30

@@ -1,5 +1,5 @@
 #!/bin/bash
-# The manual's recipes for consumers and offsets, as printed apart from addresses and paths.
+# The manual's recipes for consumers and offsets, as printed apart from addresses and paths, and with mistyped values.
 # tests/vm runs the template under systemd.
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -17,10 +17,29 @@ print_recipe() {
 	    sed "s,/usr/share/logbroker,$top/client,; s/Path.home()/Path()/"
 }
 
-# type_commands TEXT: runs that display of logbroker-operations(7) in this shell.
+# type_commands TEXT [EDIT]: runs that display of $page (default: logbroker-operations(7)) in this shell, after an edit with sed.
 type_commands() {
-	print_recipe $operations "$1" | sed 's/^[$#] //' >commands
+	print_recipe "${page:-$operations}" "$1" |
+	    sed "s/^[\$#] //; s/broker:9092/$LOGBROKER_ADDR/; s,\./billing,./mailer,; ${2:-}" >commands
 	LOGBROKER_CONTROL=$PWD/control.sock eval "$(<commands)"
+}
+
+# apply_seek TEXT [EDIT]: the display ends with a seek.
+apply_seek() {
+	type_commands "$1" "${2:-}; \$s/\$/ --apply/"
+}
+
+# typos_move_nothing TEXT EDIT...: the seek refuses each edit, a wrong path and wrong topics. As printed, it only previews.
+typos_move_nothing() {
+	local typo
+	cp -a mailer before
+	type_commands "$1" >preview 2>seek.err
+	for typo in "${@:2}" s/mailer/mailre/ s/orders/order/ s/orders/events/; do
+		fails_with 'logbroker: ' sh -c "$(sed "$typo; \$s/\$/ --apply/" commands)" >moved
+	done
+	diff -r before mailer
+	[ ! -e mailre ]
+	rm -r before
 }
 
 useradd() {
@@ -102,8 +121,13 @@ an_operator_steps_over_a_record() {
 	{ seq 268; printf '\377\n269\n'; } | logbroker produce orders/0
 	systemctl start mailer@0
 	fails_with UnicodeDecodeError wait $!
-	grep -q 'offset 268 in partition 0; .* write 269 into .*/mailer/0$' mailer@0.err
-	type_commands 'echo 269'
+	grep -q 'offset 268 in partition 0; .* logbroker seek --checkpoint .*/mailer orders/0 --to 269$' mailer@0.err
+	typos_move_nothing '--to 269' s/269/296/ s/269/26o/ 's,/0 --to, --to,'
+	# A wrong offset inside the log needs the printed undo.
+	apply_seek '--to 269' s/269/26/ >moved 2>seek.err
+	eval "$(sed -n 's/^logbroker: to undo: //p' seek.err)" >moved 2>undo.err
+	grep -qw ^268 mailer/0
+	apply_seek '--to 269' >moved 2>seek.err
 	printf '\377\n' | cmp - bad-record
 	systemctl start mailer@0
 	await mails_are 269
@@ -111,8 +135,11 @@ an_operator_steps_over_a_record() {
 	stop_broker
 }
 
+# Both pages have the recipe. Partition 1 is unread, and must stay so.
 an_operator_rewinds_after_a_restore() {
+	local page position
 	install_mailer
+	seq 4741 4990 | logbroker produce -a forced orders/1
 	seq 4711 | logbroker produce -a forced orders/0
 	LOGBROKER_CONTROL=$PWD/control.sock logbroker backup backup >backup.err 2>&1
 	seq 4712 4720 | logbroker produce orders/0
@@ -125,14 +152,56 @@ an_operator_rewinds_after_a_restore() {
 	start_gateway
 	systemctl start mailer@0
 	fails_with 'Rewind consumers' wait $!
-	type_commands 'head /var' >compared
-	grep -qw 4711 compared
-	grep -q '^4720:' compared
-	type_commands 'echo 4711'
+	position=$(sed -n 's/^logbroker: position of orders: //p' backup.err)
 	seq 4721 4740 | logbroker produce orders/0
+	cp -a mailer stale
+	for page in $operations logbroker-backup.7; do
+		cp -aT stale mailer
+		typos_move_nothing --at-most s/4711/7411/ s/0:4711/2:0/ 's/0:4711.*/end/'
+		apply_seek --at-most "s/0:4711,1:250/$position/" >moved 2>seek.err
+		grep -qw ^4711 mailer/0
+	done
+	systemctl start mailer@0 mailer@1
+	await mails_are 4990
+	systemctl stop mailer@0 mailer@1
+	stop_broker
+}
+
+# The row "replay" of tests/examples has a time in the middle of the log.
+an_operator_has_records_handled_again() {
+	local recipe=$'\n    --since'
+	install_mailer
+	seq 5 | logbroker produce orders/0
 	systemctl start mailer@0
-	await mails_are 4740
+	await mails_are 5
+	has_status 9 apply_seek "$recipe" >moved 2>seek.err
 	systemctl stop mailer@0
+	seq 6 9 | logbroker produce orders/0
+	typos_move_nothing "$recipe" s/2026-01-31/2026-31-01/ s/2026/2206/
+	apply_seek "$recipe" >moved 2>seek.err
+	rm mailer@0.out
+	systemctl start mailer@0
+	await mails_are 9
+	systemctl stop mailer@0
+	stop_broker
+}
+
+an_operator_edits_positions_with_only_http() {
+	install_mailer
+	{ seq 16; printf '\377\n17\n'; } | logbroker produce orders/0
+	systemctl start mailer@0
+	fails_with UnicodeDecodeError wait $!
+	type_commands 'echo 17' s/17/71/
+	systemctl start mailer@0
+	fails_with 'Rewind consumers' wait $!
+	type_commands 'echo 17'
+	systemctl start mailer@0
+	await mails_are 17
+	systemctl stop mailer@0
+	curl -fsS -o batch -w '%header{stream-next-offset}' "$gateway/topics/orders/records?limit=5" >billing.position
+	type_commands billing.position >positions 2>curl.err
+	[ "$(grep -oE '(^|,)0:[0-9]+' positions | tr -d , | xargs)" = '0:5 0:0' ]
+	fails_with 'error: 400' type_commands billing.position s/2026-01-31/2026-31-01/ >positions
 	stop_broker
 }
 
@@ -227,6 +296,7 @@ three_events_are_appended_only_to_an_unchanged_partition() {
 a_replay_has_only_the_records_of_its_hour() {
 	start_gateway
 	add_orders 1 20
+	fails_with 2026-31-01 type_commands hour.txt s/2026-01-31/2026-31-01/
 	type_commands hour.txt
 	cmp /dev/null hour.txt
 	export TZ=EAST-5
@@ -239,6 +309,8 @@ check three_processes_and_then_two_send_each_mail_once
 check the_lag_shows_the_shares_that_no_process_reads
 check an_operator_steps_over_a_record
 check an_operator_rewinds_after_a_restore
+check an_operator_has_records_handled_again
+check an_operator_edits_positions_with_only_http
 check bad_records_go_to_the_dead_letter_topic
 check each_cron_run_handles_the_new_records_and_exits
 check the_export_has_each_record
