@@ -396,6 +396,11 @@ library_works_with_gateway() {
 	stop_broker
 }
 
+seek_moves_the_released_readers() {
+	[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+	LOGBROKER_BUILD=$build python3 "$top/tests/libraries/run.py" --release "$release" ':53-*' ':54-*'
+}
+
 check_libraries() {
 	local row
 	for row in python:python3 asyncio:python3 go:go node:node; do
@@ -543,6 +548,7 @@ check_release() {
 		check journals_survive_another_version "$build" "$release" a b
 	fi
 	[ ! -d "$release/tests/libraries" ] || check_libraries
+	[ "$3" != 1.10.0 ] || check seek_moves_the_released_readers # the last release without seek
 	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append
 	if ! release_has client/lib lb_encode_times; then
 		check an_old_broker_refuses_times
