@@ -7,6 +7,8 @@ set -u
 [ ! -w /dev/shm ] || export TMPDIR=/dev/shm
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/skip.sh
+. "$(dirname "$0")/../kit/skip.sh"
 # shellcheck source=tests/vectors/logs.sh
 . "$(dirname "$0")/../vectors/logs.sh"
 
@@ -149,6 +151,50 @@ old_checkpoint_notices_a_different_log() {
 	stop_without_errors
 }
 
+# restore_point [OPTION...]: serves a point of the continuous backup in place of data/.
+restore_point() {
+	rm -r data
+	logbroker restore "$@" pieces data >restore.err 2>&1
+	topics=$(<topics.ini) start_broker
+}
+
+old_continuous_backup_restores() {
+	unpack "$1/continuous"
+	restore_point --positions positions
+	consume_all | cmp - expected
+	read_all_by_time | diff - by_time
+	diff -r job "$(find positions -name job)"
+	stop_without_errors
+	restore_point --at "$(<first_point)"
+	consume_all | cmp - first_expected
+	stop_without_errors
+}
+
+old_continuous_backup_continues() {
+	local folder
+	unpack "$1/continuous"
+	folder=$(ls pieces)
+	topics=$(<topics.ini) start_broker
+	produce 85 87 written
+	consume_all >expected
+	send_point --keep 36500d
+	[ "$(ls pieces)" = "$folder" ]
+	stop_without_errors
+	restore_point
+	consume_all | cmp - expected
+	stop_without_errors
+}
+
+# check_continuous_backup FOLDER
+check_continuous_backup() {
+	if [ "${WITH_ZSTD:-yes}" = no ]; then
+		skip 'built without libzstd' old_continuous_backup_{restores,continues}
+		return
+	fi
+	check old_continuous_backup_restores "$1"
+	check old_continuous_backup_continues "$1"
+}
+
 # check_release COMMIT DATA_FORMAT
 check_release() {
 	local folder=format$2/$1
@@ -181,6 +227,9 @@ while read -r version commit format; do
 	check_release "$commit" "$format" </dev/null
 	if printf '%s\n' 1.9.0 "$version" | sort -CV; then
 		check_whole_topics "format$format/$commit/auto" </dev/null
+	fi
+	if printf '%s\n' 1.11.0 "$version" | sort -CV; then
+		check_continuous_backup "format$format/$commit" </dev/null
 	fi
 done <<<"$(grep '^[^#]' "$vectors/../releases")"
 finish

@@ -42,6 +42,15 @@ read_all_by_time() {
 	done
 }
 
+# send_point [OPTION...]: brings the continuous backup in pieces/ up to date.
+send_point() {
+	: >writer.err
+	logbroker backup --continuous --state state --every 1h "$@" pieces 2>>writer.err &
+	await grep -q 'is up to date' writer.err
+	kill $!
+	wait $!
+}
+
 # pack ARCHIVE FILE...: into the folder $archives.
 pack() {
 	mkdir -p "${archives:?}"

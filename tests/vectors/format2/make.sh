@@ -17,6 +17,13 @@
 #   backup.expected   every record that they had then
 #   backup.by_time    the reads by time, as the release served them from a restored copy
 #
+# continuous.tar.gz, since 1.11.0, holds:
+#
+#   pieces/           a continuous backup with each kind of entry but M: points at the offsets 55, 75 and 85
+#   state/, data/     the writer's state and the logs at the last point, and topics.ini
+#   first_point       the name of the first piece, and first_expected, its records
+#   expected, by_time, job/    the records, the reads by time and a checkpoint's directory at the last point
+#
 # checkpoint.tar.gz holds position, a checkpoint of file_crc32c_all at offset 50, and the files that the release keeps beside it.
 #
 # shellcheck disable=SC2317,SC2119 # check calls the functions; consume_all needs no options
@@ -125,8 +132,41 @@ make_killed() {
 	pack killed data topics.ini expected by_time
 }
 
+send_point_with_job() {
+	send_point --checkpoint "$PWD/job" --exclude scratch
+}
+
+# The second hour turns retention on, and removes a position file.
+make_continuous() {
+	mkdir job
+	{ echo 'scratch = 1'; print_topics | grep -v retention_; } >topics.ini
+	start_at_hour 10 "$(<topics.ini)"
+	produce_batches 0 54
+	echo 0:17 >job/removed
+	send_point_with_job
+	basename pieces/*/*/*.point >first_point
+	consume_all >first_expected
+	stop_broker
+	start_at_hour 11 "$(echo 'scratch = 1'; print_topics)"
+	produce_batches 55 74
+	await_retention 30
+	rm job/removed
+	send_point_with_job
+	stop_broker
+	start_at_hour 12 "$(<topics.ini)"
+	produce_batches 75 84
+	logbroker consume --checkpoint job/position -n 50 file_crc32c_all >/dev/null
+	send_point_with_job
+	consume_all >expected
+	stop_broker
+	logbroker restore pieces restored >restore.err 2>&1
+	answer_by_time restored >by_time
+	pack continuous pieces state data topics.ini first_point first_expected expected by_time job
+}
+
 check make_stopped_backup_and_checkpoint
 check make_killed
+[[ $(logbroker backup -h) != *--continuous* ]] || check make_continuous
 archives+=/auto
 LOGBROKER_TEST_WORKERS=auto check make_stopped_backup_and_checkpoint
 LOGBROKER_TEST_WORKERS=auto check make_killed
