@@ -109,6 +109,7 @@ a_mistake_changes_nothing() {
 	leaves_files 2 'belongs to the topic t, not to u' job/checkpoint u --to earliest --apply
 	leaves_files 2 'belongs to the topic t, not to u' job/directory u --to earliest --apply
 	leaves_files 2 'give its directory' job/directory/0 t --to earliest --apply
+	leaves_files 2 'is a lock' job/follower.lock t --to earliest --apply
 	has_status 1 logbroker seek --checkpoint job/follower t --to earliest --apply >/dev/full 2>seek.err
 	[ "$(cat job/follower)" = 0:9,1:9 ]
 }
@@ -122,6 +123,9 @@ the_printed_command_undoes_the_move() {
 	LOGBROKER_ADDR=unix:./nonexistent sh -c "$(sed -n 's/^logbroker: to undo: //p' seek.err)" >out 2>undo.err
 	[ "$(offsets_of "$path")" = '9 9' ]
 	[ ! -e ran ]
+	echo 0:0,1:0 >job/follower
+	seek job/follower t --to end --apply
+	grep -q 'to undo: .* --to 0:0,1:0 --apply$' seek.err
 }
 
 removed_records_are_neither_a_target_nor_skipped() {
@@ -135,6 +139,9 @@ removed_records_are_neither_a_target_nor_skipped() {
 	shows '0 2 9 0 0'
 	has_status 1 grep 'to undo' seek.err
 	[ "$(xargs <job/directory/0)" = 9 ]
+	echo 0:2,1:3 >job/follower
+	seek job/follower t --to end --apply
+	grep -q 'to undo: .* --to 0:9,1:3 --apply$' seek.err
 }
 
 only_moved_partitions_get_a_fingerprint() {
@@ -151,9 +158,12 @@ only_moved_partitions_get_a_fingerprint() {
 
 a_damaged_record_gives_no_fingerprint() {
 	begin
+	seek job/directory t/0 --to 2 --apply
 	printf x | dd of=data/t-0/00000000000000000000.log bs=1 seek=17 conv=notrunc status=none
 	seek job/follower t/0 --to 2 --apply
 	[ "$(cat job/follower)" = 0:2,1:9 ]
+	seek job/directory t/0 --to 2 --apply
+	[ "$(xargs <job/directory/0)" = 2 ]
 }
 
 a_place_that_is_a_time_moves_like_its_offset() {
@@ -195,6 +205,7 @@ a_position_from_another_log_does_not_stay() {
 	has_status 1 grep 'to undo' seek.err
 	seek job/follower t/0 --to 6 --apply
 	seek job/directory t --since 1h --apply
+	grep -q 'after a restore, use --at-most' seek.err
 	logbroker topics "${kinds[@]/#/--checkpoint=}" t >out 2>topics.err
 	[ ! -s topics.err ]
 	echo 0:99,1:9 >job/follower
@@ -268,7 +279,7 @@ nothing_is_written_through_a_link() {
 	ln -sf directory job/link
 	seek job/link t/0 --to 1 --apply
 	if chown -h 12345 job/link 2>/dev/null; then
-		leaves_files 2 'no link of another user' job/link/ t/0 --to 2 --apply
+		leaves_files 2 'no link of another user' job/link/. t/0 --to 2 --apply
 	fi
 }
 

@@ -86,21 +86,19 @@ refuse_to_leave(const struct planner *p, int32_t partition)
 	return TOOL_RANGE;
 }
 
-/* --to also replaces a foreign fingerprint or a time, even if the offset stays. */
-static void
-decide_move(const struct planner *p, const struct lb_partition_metadata *log, struct move *move)
+/*
+ * Even if the offset stays, --to replaces a time, and the fingerprint of another log or of a lost record. The tool would try to
+ * compare a lost record for ten seconds.
+ */
+static bool
+is_outdated(const struct planner *p, const struct lb_partition_metadata *log, const struct move *move)
 {
 	const struct place *old = position_find(&p->saved->http, log->partition);
-	bool is_time = old != NULL && old->offset < 0;
+	bool is_lost = move->to.bytes == 0 && move->to.offset > log->log_start_offset;
 
-	if (p->target->only_back)
-		move->to.offset = MIN(move->to.offset, move->from);
-	else
-		move->is_change = move->is_foreign || is_time;
-	move->is_change |= move->to.offset != move->from;
-	move->is_gone = move->from < log->log_start_offset;
-	move->repeated = MAX(move->from - move->to.offset, 0);
-	move->skipped = MAX(move->to.offset - MAX(move->from, log->log_start_offset), 0);
+	if (old != NULL && old->offset < 0)
+		return true;
+	return move->is_foreign || (is_lost && p->saved->positions[log->partition].last.bytes > 0);
 }
 
 static int
@@ -116,13 +114,19 @@ plan_move(struct planner *p, const struct lb_partition_metadata *log, struct mov
 		result = compare_with_log(p, p->saved, log->partition, &move->is_foreign);
 	if (result != TOOL_DONE)
 		return result;
-	decide_move(p, log, move);
-	if (!move->is_change)
+	if (p->target->only_back && move->to.offset >= move->from) {
+		move->to.offset = move->from;
 		return move->is_foreign ? refuse_to_leave(p, log->partition) : TOOL_DONE;
-	moves->changes++;
+	}
 	result = check_call(p, fingerprint_fetch(p->connection, p->topic, log->partition, move->to.offset, &last, &p->error));
 	move->to.bytes = last.bytes;
 	move->to.crc = last.crc;
+	move->way_back = MAX(move->from, log->log_start_offset);
+	move->repeated = MAX(move->from - move->to.offset, 0);
+	move->skipped = MAX(move->to.offset - move->way_back, 0);
+	move->is_change = move->to.offset != move->from || is_outdated(p, log, move);
+	if (move->is_change)
+		moves->changes++;
 	return result;
 }
 

@@ -6,10 +6,10 @@
 
 struct move {
 	int64_t from;
-	struct place to;		/* it has a fingerprint only if `is_change` */
+	struct place to;
+	int64_t way_back;		/* `from`, or the log start if that is later */
 	int64_t repeated, skipped;	/* meaningless if `is_foreign` */
 	bool is_foreign;		/* `from` is beyond the end, or follows another record */
-	bool is_gone;			/* `from` is before the log start */
 	bool is_change;
 };
 

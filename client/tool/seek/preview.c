@@ -49,18 +49,29 @@ print_moves(struct output *output, const struct moves *moves, enum options_outpu
 	output_print(output, is_array ? "]\n" : "\n");
 }
 
-/* Returns false, and names the first such position, if seek could not move back to an old one. */
+/* Returns true if an old position fits this log, and none is from another one. Explains each exception once. */
 static bool
-check_way_back(const struct moves *moves, const char *topic)
+check_way_back(const struct moves *moves, const struct options *options)
 {
+	const struct move *gone = NULL;
+	bool fits = false;
+
 	for (const struct move *move = moves->list; move < moves->list + moves->count; move++) {
-		if (move->is_change && (move->is_foreign || move->is_gone)) {
-			tool_say("%s/%d: position %" PRId64 " is %s, so seek cannot move back to it", topic, move->to.partition,
-			    move->from, move->is_foreign ? "from another log" : "before the log start");
+		if (move->is_foreign) {
+			tool_say("this move cannot be undone, because the old position of %s/%d is from another log%s",
+			    options->operands[0], move->to.partition, options->seek_at_most != NULL ? "" :
+			    "; after a restore, use --at-most, or the reader may never get the records written since then");
 			return false;
 		}
+		if (move->is_change && move->way_back > move->from)
+			gone = move;
+		else if (move->is_change)
+			fits = true;
 	}
-	return true;
+	if (gone != NULL)
+		tool_say("the old position of %s/%d is before the log start, so it can move back only to %" PRId64,
+		    options->operands[0], gone->to.partition, gone->way_back);
+	return fits;
 }
 
 /* The line can be too long for tool_say. */
@@ -75,7 +86,7 @@ print_undo(const struct moves *moves, const struct options *options)
 		fprintf(stderr, " %s", topic);
 	for (const struct move *move = moves->list; move < moves->list + moves->count; move++) {
 		if (move->is_change) {
-			fprintf(stderr, "%s%d:%" PRId64, separator, move->to.partition, move->from);
+			fprintf(stderr, "%s%d:%" PRId64, separator, move->to.partition, move->way_back);
 			separator = ",";
 		}
 	}
@@ -96,7 +107,7 @@ preview_print(const struct moves *moves, const struct options *options)
 	output_free(&output);
 	if (failed)
 		return TOOL_INTERNAL;
-	if (moves->changes > 0 && check_way_back(moves, options->operands[0]) && options->apply)
+	if (check_way_back(moves, options) && options->apply)
 		print_undo(moves, options);
 	return TOOL_DONE;
 }

@@ -43,24 +43,30 @@ read_positions(struct saved *saved, int (*read_file)(struct checkpoint *, const 
 	return TOOL_USAGE;
 }
 
-/* Errors of a consumer name the file of one partition, which would be taken for a follower's damaged position. */
+/* Messages name the file of one partition, or a lock. Either would be taken for a damaged position, with harmful advice. */
 static int
-refuse_partition_file(const char *path)
+refuse_side_file(const char *path)
 {
-	const char *name = basename(path);
+	const char *name = basename(path), *dot = strrchr(name, '.');
 	char topic_file[NAME_BYTES];
+	struct stat status;
 
-	snprintf(topic_file, sizeof(topic_file), "%.*stopic", (int)(name - path), path);
-	if (shares_is_directory(path) || name[strspn(name, "0123456789")] != '\0' || access(topic_file, F_OK) != 0)
+	if (stat(path, &status) != 0 || !S_ISREG(status.st_mode))
 		return TOOL_DONE;
-	tool_say("%s is one partition of a consumer; give its directory, and the partition as TOPIC/%s", path, name);
+	snprintf(topic_file, sizeof(topic_file), "%.*stopic", (int)(name - path), path);
+	if (status.st_size == 0 && strcmp(dot != NULL ? dot + 1 : name, "lock") == 0)
+		tool_say("%s is a lock; give the follower's position file, or the consumer's directory", path);
+	else if (name[strspn(name, "0123456789")] == '\0' && access(topic_file, F_OK) == 0)
+		tool_say("%s is one partition of a consumer; give its directory, and the partition as TOPIC/%s", path, name);
+	else
+		return TOOL_DONE;
 	return TOOL_USAGE;
 }
 
 int
 saved_read(struct saved *saved, const struct options *options)
 {
-	int result = refuse_partition_file(options->checkpoint);
+	int result = refuse_side_file(options->checkpoint);
 
 	*saved = (struct saved){ .options = options, .positions.fd = -1 };
 	return result == TOOL_DONE ? read_positions(saved, checkpoint_read) : result;
@@ -135,16 +141,18 @@ lock_partition(struct saved *saved, int32_t partition)
 
 /* A link of root's is allowed, because systemd makes one for a service with DynamicUser. */
 static bool
-is_link_of_user(const char *path)
+has_link_of_user(const char *path)
 {
 	char name[NAME_BYTES];
-	size_t length = strlen(path);
 	struct stat status;
 
-	while (length > 1 && path[length - 1] == '/')
-		length--;
-	snprintf(name, sizeof(name), "%.*s", (int)length, path);
-	return lstat(name, &status) == 0 && S_ISLNK(status.st_mode) && status.st_uid != 0;
+	snprintf(name, sizeof(name), "%s/", path);
+	for (char *slash; (slash = strrchr(name, '/')) != NULL;) {
+		*slash = '\0';
+		if (lstat(name, &status) == 0 && S_ISLNK(status.st_mode) && status.st_uid != 0)
+			return true;
+	}
+	return false;
 }
 
 static int
@@ -153,8 +161,6 @@ lock_directory(struct saved *saved, const struct target *target)
 	struct rlimit limit;
 	int result = TOOL_DONE;
 
-	if (geteuid() == 0 && is_link_of_user(saved->positions.path))
-		return refuse_file(saved->positions.path, "root writes through no link of another user; give the directory itself");
 	if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
 		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ limit.rlim_max, limit.rlim_max });
 	for (int32_t i = 0; i < saved->lock_count && result == TOOL_DONE; i++)
@@ -204,6 +210,8 @@ saved_lock(struct saved *saved, const struct target *target)
 {
 	int count = saved->positions.is_directory ? saved->positions.count : 1, files = saved->positions.http.count, result;
 
+	if (geteuid() == 0 && has_link_of_user(saved->positions.path))
+		return refuse_file(saved->positions.path, "root writes through no link of another user; give the real path");
 	saved->locks = calloc((size_t)count, sizeof(int));
 	if (saved->locks == NULL) {
 		tool_say("out of memory");
