@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs the recipes of BACKUP AND REPAIR in logbroker-operations(7), as printed and with a mistyped value.
+# Runs the recipes of BACKUP AND REPAIR in logbroker-operations(7) and two of logbroker-backup(7), as printed and with typos.
 # tests/clients/recipes.sh runs those for a library's consumer.
 #
 # shellcheck disable=SC2317 # check calls the functions
@@ -241,6 +241,105 @@ a_deleted_active_segment_is_recovered() {
 	stop_broker
 }
 
+# Simultaneous forced writes to several partitions use the worker journal.
+write_the_secret_to_the_journal() {
+	printf '%s:hunter2\n' {1..40} | logbroker produce -a forced --batch-records 1 --key-delim : events
+	grep -qs hunter2 data/*.journal
+}
+
+fill_log_with_a_secret() {
+	topics='events = 8'
+	LOGBROKER_CONTROL=$PWD/control.sock # the recipe changes the directory
+	LOGBROKER_TEST_WORKERS=1 start_broker
+	logbroker consume --checkpoint pos events
+	{ seq -f %092g 0 34; echo hunter2; } | logbroker produce -a forced events/0
+	printf 'two\nlines\377' | logbroker produce -a forced --framing none events/0
+	erase='s/orders/events/; s/read -r secret/& <<<hunter2/'
+}
+
+a_secret_is_erased() {
+	fill_log_with_a_secret
+	await write_the_secret_to_the_journal
+	printf 'events/%s\n' {1..7} | xargs -n 1 logbroker trim --all --apply >trim.err 2>&1
+	logbroker consume --checkpoint pos events/0 >out
+	type_recipe 'Erase a secret' "$erase"
+	has_status 1 grep -rl hunter2 data
+	has_status 1 compgen -G 'tmp.*'
+	logbroker consume events/0 | cmp - <(seq -f %092g 0 34; printf 'two\nlines\377\n')
+	echo next | logbroker produce events/0
+	[ "$(logbroker consume --checkpoint pos events/0)" = next ]
+	stop_broker
+}
+
+# After the typos come a full disk, a producer that still runs, and an export that ends at a damaged record.
+a_failed_erasure_trims_nothing() {
+	local mishap
+	fill_log_with_a_secret
+	for mishap in s/hunter2/hunter3/ 's/hunter2/""/' s/events/event/ s/part=0/part=/ s/part=0/part=8/ \
+	    's|>all|>/dev/full|' 's|>new|& >/dev/full|' 's,^ls ,echo late | logbroker produce events/0; &,'; do
+		type_recipe 'Erase a secret' "$erase; $mishap"
+		logbroker consume --from 0 -n 35 events/0 | cmp - <(seq -f %092g 0 34)
+	done
+	flip_bit 9 50
+	type_recipe 'Erase a secret' "$erase; s/hunter2/00008/"
+	[ -e "$(name_segment 0)" ]
+	stop_broker
+}
+
+# one_topic_is_restored EDIT [BACKUP_OPTION...]: the name of the other topic begins like a partition's directory.
+one_topic_is_restored() {
+	local manual=${manual/operations/backup} section='Restore one topic' edit="s/rclone:vault:first/backup/; $1" typo
+	topics=$'orders = 2\norders-1 = 1'
+	start_broker
+	seq 5 | logbroker produce -a forced orders/1
+	logbroker backup "${@:2}" backup >backup.err 2>&1 &
+	if [ $# -gt 1 ]; then
+		await compgen -G 'backup/*/*' >/dev/null
+		kill $!
+	fi
+	wait $!
+	seq 6 9 | logbroker produce orders/1
+	seq 3 | logbroker produce orders-1
+	logbroker consume --checkpoint pos orders >out 2>job.err
+	stop_broker
+	for typo in s/=orders/=order/ 's/restore backup/&s/'; do
+		changes_nothing "$section" "$edit; $typo"
+		[ ! -e stop ]
+	done
+	touch data/worker-0.1.journal
+	changes_nothing "$section" "$edit"
+	rm data/worker-0.1.journal
+	type_recipe "$section" "$edit"
+	[ -e start ]
+	start_broker
+	logbroker seek --checkpoint pos orders --apply --at-most "$(sed -n 's/.*position of orders: //p' recipe.err)" >seek.err 2>&1
+	echo 6 | logbroker produce orders/1
+	[ "$(logbroker consume --checkpoint pos orders)" = 6 ]
+	logbroker consume orders | cmp - <(seq 6)
+	logbroker consume orders-1 | cmp - <(seq 3)
+	stop_broker
+}
+
+# A mount needs root, so lost+found shows that the directory itself stays.
+a_mount_point_is_emptied_for_a_restore() {
+	local manual=${manual/operations/backup}
+	fill_log
+	logbroker backup backup >backup.err
+	stop_broker
+	mkdir data/lost+found data/.hidden
+	type_recipe 'Restore into a mount point'
+	ls -d data/lost+found data.old.*/events-0 >/dev/null
+	logbroker restore backup data >restore.err 2>&1
+	start_broker
+	log_is_whole
+	stop_broker
+}
+
+check a_secret_is_erased
+check a_failed_erasure_trims_nothing
+check one_topic_is_restored 's/--at [^ ]*//'
+check one_topic_is_restored 's/2027/2099/' --continuous --state state
+check a_mount_point_is_emptied_for_a_restore
 check a_segment_is_restored_after_mistyped_repairs
 check a_drop_is_undone
 check a_job_gets_past_a_damaged_record

@@ -99,6 +99,8 @@ ROWS = [
 ]
 
 EXEMPT = {
+    Display("logbroker-operations.7", "mv new kept"): "tests/blackbox/salvage.sh runs it, with typos and a failed export",
+    Display("logbroker-operations.7", "ls $work/kept"): "tests/blackbox/salvage.sh runs it, with typos and a failed export",
     Session("logbroker-backup.7", "logbroker dump"): "tests/vm/backup.sh runs it, and the row salvage has the mishaps",
     Display("logbroker-performance.7", "GB a day"): "a table of figures",
     Session(TOOL, "| cmp - access.log"): "a comparison, which fails if a record is missing",
