@@ -105,10 +105,12 @@ read_and_check(const struct options *options, struct settings *settings, FILE *e
 	if (options->verbose)
 		settings->log_level = LOG_DEBUG;
 	log_open("supervisor", (enum log_level)settings->log_level);
-	if (options->check)
+	if (options->check) {
 		settings_check_start(settings, options->config);
-	else
+		settings_check_retention(settings, options->config);
+	} else {
 		log_limits(settings);
+	}
 	capacity_check(settings, options->config, true);
 	settings_warn(settings, options->config, warnings);
 	status = check_data(settings, options->config, errors, warnings);

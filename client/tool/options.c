@@ -482,6 +482,14 @@ set_quick(struct options *options, const char *value)
 }
 
 static const char *
+set_strict(struct options *options, const char *value)
+{
+	(void)value;
+	options->strict = true;
+	return NULL;
+}
+
+static const char *
 set_drop_damaged(struct options *options, const char *value)
 {
 	(void)value;
@@ -683,6 +691,7 @@ static const struct option option_table[] = {
 	{ "--watch", NULL, VERB_STATUS, set_watch, NULL, "refresh every 2 seconds, with rates, until interrupted" },
 	{ "--check", NULL, VERB_STATUS, set_check, NULL, "for monitoring: print ok, or print the problem and exit with 3" },
 	{ "--check", NULL, VERB_PING, set_check, NULL, "for monitoring: exit with 3 unless every partition is open" },
+	{ "--strict", NULL, VERB_RELOAD, set_strict, NULL, "also fail if the next start would lack descriptors or a directory" },
 	{ "--all", NULL, VERB_RESTART_WORKER, set_all, NULL, "all workers, one after the other" },
 	{ "-b", "ADDR", VERB_ONLINE, set_address, NULL, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
 	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_CLIENTS | VERB_BACKUP, set_timeout, timeouts,

@@ -88,6 +88,7 @@ struct options {
 	bool payload;
 	bool apply;
 	bool drop_damaged;
+	bool strict;			/* reload */
 	bool quick, keep_damaged;	/* backup */
 
 	/* backup --continuous; NULL or 0: not given */

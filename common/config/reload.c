@@ -361,7 +361,7 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 	compare_topics(&c);
 	take_log(&c);
 	if (changes->with_service.count > 0)
-		settings_check_start(&fresh, reload->path);
+		changes->blocks_start = settings_check_start(&fresh, reload->path) != 0;
 	reload->settings->file_sum = fresh.file_sum;
 	free(reload->settings->warnings);
 	reload->settings->warnings = fresh.warnings;

@@ -124,8 +124,11 @@ int settings_recheck_data(const struct settings *settings, const struct settings
  */
 int settings_check_formats(const struct settings *settings, const struct settings *running, const char *path, FILE *errors);
 
-/* Adds a line to settings->warnings if a start would lack descriptors, or the parent of data_dir or of a Unix socket. */
-void settings_check_start(struct settings *settings, const char *path);
+/* Returns -1 and adds to settings->warnings if a start would lack descriptors, or the parent of data_dir or of a Unix socket. */
+int settings_check_start(struct settings *settings, const char *path);
+
+/* Adds a line to settings->warnings for each topic that holds much more than a retention limit keeps. Waits for the disks. */
+void settings_check_retention(struct settings *settings, const char *path);
 
 /* True if the entry `name` of data_dir is a symbolic link or on another file system. Does not wait for that file system. */
 bool settings_is_link_or_mount(const struct settings *settings, const char *name);

@@ -1,6 +1,6 @@
 /*
  * The settings against what lies in data_dir: which partitions are there that the configuration would lose or does
- * not know. Reads directories and the headers of manifests, and changes nothing.
+ * not know, and what retention would remove. Reads directories and the headers of manifests, and changes nothing.
  */
 #include "common/config/settings.h"
 
@@ -11,16 +11,19 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/bytes.h"
+#include "common/clock.h"
 #include "common/config/defaults.h"
 #include "common/config/placement.h"
 #include "common/crc32c.h"
 #include "common/record.h"
 
 enum { BASE_OFFSET_DIGITS = 20 };
+enum { REMOVAL_MS = 10000 };	/* a worker may take this long to remove an expired segment */
 enum { MANIFEST_FORMAT_AT = 12, MANIFEST_SUM_AT = 40 };	/* see worker/storage/manifest.h */
 
 /* A directory with a segment in it that no configured partition owns. */
@@ -280,7 +283,7 @@ add_warning(struct settings *settings, const char *path, const char *text)
 	settings->warnings = warnings;
 }
 
-static void
+static int
 check_parent(struct settings *settings, const char *path, const char *key, const char *file)
 {
 	char copy[PATH_MAX], text[PATH_MAX + 128];
@@ -289,22 +292,24 @@ check_parent(struct settings *settings, const char *path, const char *key, const
 	snprintf(copy, sizeof(copy), "%s", file);
 	parent = dirname(copy);
 	if (access(parent, F_OK) == 0 || errno != ENOENT)
-		return;
+		return 0;
 	snprintf(text, sizeof(text), "%s: the directory '%s' does not exist (create it before the next start)", key, parent);
 	add_warning(settings, path, text);
+	return -1;
 }
 
-static void
+static int
 check_descriptors(struct settings *settings, const char *path)
 {
 	int64_t limit = defaults_find_descriptor_limit();
 	char text[256];
 
 	if (placement_can_start(settings, limit))
-		return;
+		return 0;
 	snprintf(text, sizeof(text), "the descriptor limit of %lld is too low for these partitions and workers, so the next start "
 	    "would fail (first raise LimitNOFILE or ulimit -n)", (long long)limit);
 	add_warning(settings, path, text);
+	return -1;
 }
 
 static bool
@@ -316,23 +321,26 @@ is_directly_in(const char *file, const char *directory)
 }
 
 /* The start creates data_dir, and the unit creates /run/logbroker. */
-static void
+static int
 check_socket(struct settings *settings, const char *path, const char *key, const char *file)
 {
 	if (file != NULL && !is_directly_in(file, settings->data_dir) && !is_directly_in(file, "/run/logbroker"))
-		check_parent(settings, path, key, file);
+		return check_parent(settings, path, key, file);
+	return 0;
 }
 
-void
+int
 settings_check_start(struct settings *settings, const char *path)
 {
-	check_descriptors(settings, path);
-	check_parent(settings, path, "data_dir", settings->data_dir);
-	check_socket(settings, path, "control", settings->control);
+	int result = check_descriptors(settings, path);
+
+	result |= check_parent(settings, path, "data_dir", settings->data_dir);
+	result |= check_socket(settings, path, "control", settings->control);
 	for (int i = 0; i < settings->listen_count; i++)
-		check_socket(settings, path, "listen", settings->listen[i].path);
+		result |= check_socket(settings, path, "listen", settings->listen[i].path);
 	for (int i = 0; i < settings->gateway_listen_count; i++)
-		check_socket(settings, path, "listen in [gateway]", settings->gateway_listen[i].path);
+		result |= check_socket(settings, path, "listen in [gateway]", settings->gateway_listen[i].path);
+	return result;
 }
 
 /* Returns the format that the partition's manifest names, or -1. Beside sealed.list, the manifest may be outdated. */
@@ -399,4 +407,70 @@ settings_check_formats(const struct settings *settings, const struct settings *r
 			result |= check_format(settings, topic, running == NULL, path, errors);
 	}
 	return result;
+}
+
+/* The bytes of a topic that each retention limit would remove. */
+struct removal {
+	int64_t total, by_size, by_age;
+};
+
+/*
+ * The limits in force are unknown here. So this allows for what a log holds under an unchanged limit: the active segment, one that
+ * awaits removal, and those that expired since the last check.
+ */
+static void
+measure_removal(const char *directory, const struct log_settings *log, struct removal *removal)
+{
+	int64_t expiry_ms = clock_wall_ms() - log->retention_age_ms - 2 * log->retention_check_interval_ms - REMOVAL_MS;
+	DIR *dir = opendir(directory);
+	int64_t bytes = 0;
+	struct stat st;
+
+	if (dir == NULL)
+		return;
+	for (struct dirent *entry; (entry = readdir(dir)) != NULL;) {
+		if (!is_segment(entry->d_name) || fstatat(dirfd(dir), entry->d_name, &st, 0) != 0)
+			continue;
+		bytes += st.st_size;
+		if (log->retention_age_ms > 0 && st.st_mtime < expiry_ms / 1000 && has_records(dirfd(dir), entry->d_name))
+			removal->by_age += st.st_size;
+	}
+	closedir(dir);
+	removal->total += bytes;
+	if (log->retention_bytes > 0 && bytes > log->retention_bytes + 2 * topics_segment_bytes(log))
+		removal->by_size += bytes - log->retention_bytes;
+}
+
+static void
+warn_of_removal(struct settings *settings, const char *path, const char *topic, const char *key, int64_t bytes, int64_t total)
+{
+	bool is_large = bytes >= 10 << 20;
+	char text[CODEC_TOPIC_NAME_MAX + 192];
+
+	if (bytes == 0)
+		return;
+	snprintf(text, sizeof(text), "topic '%s': %s would permanently remove about %lld%s, %d%% of its data (check the value "
+	    "before you reload or start)", topic, key, (long long)howmany(bytes, is_large ? 1 << 20 : 1 << 10),
+	    is_large ? "MiB" : "KiB", (int)(100.0 * (double)bytes / (double)total));
+	add_warning(settings, path, text);
+}
+
+void
+settings_check_retention(struct settings *settings, const char *path)
+{
+	char directory[PATH_MAX];
+
+	for (int32_t i = 0; i < settings->topic_count; i++) {
+		const struct settings_topic *topic = &settings->topics[i];
+		struct removal removal = { 0 };
+
+		if (topic->log.retention_bytes == 0 && topic->log.retention_age_ms == 0)
+			continue;
+		for (int32_t p = 0; p < topic->partition_count; p++) {
+			snprintf(directory, sizeof(directory), "%s/%s-%d", settings->data_dir, topic->name, p);
+			measure_removal(directory, &topic->log, &removal);
+		}
+		warn_of_removal(settings, path, topic->name, "retention_bytes", removal.by_size, removal.total);
+		warn_of_removal(settings, path, topic->name, "retention_age", removal.by_age, removal.total);
+	}
 }

@@ -191,7 +191,18 @@ reload(void *context, struct http_request *request, int64_t number)
 	const struct control *control = context;
 
 	(void)number;
-	if (reloading_start(control->reloading, on_reloaded, request) != 0)
+	if (reloading_start(control->reloading, false, on_reloaded, request) != 0)
+		refuse_restart(control, request, -1);
+}
+
+/* This has its own path, because an older broker would ignore a parameter and report success. */
+static void
+reload_strictly(void *context, struct http_request *request, int64_t number)
+{
+	const struct control *control = context;
+
+	(void)number;
+	if (reloading_start(control->reloading, true, on_reloaded, request) != 0)
 		refuse_restart(control, request, -1);
 }
 
@@ -447,6 +458,7 @@ control_calls(void)
 		{ "/workers/#/restart", true, restart_one },
 		{ "/workers/restart", true, restart_all },
 		{ "/reload", true, reload },
+		{ "/reload/strict", true, reload_strictly },
 		{ "/check", false, begin_check },
 		{ "/paths", false, report_paths },
 		{ "/clients", false, report_clients },

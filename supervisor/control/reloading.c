@@ -50,7 +50,7 @@ on_progress(void *context, const struct orders_progress *progress, const struct 
 	FILE *to = reloading->report;
 
 	if (step == NULL) {
-		finish_reload(reloading, progress->ok);
+		finish_reload(reloading, progress->ok && !reloading->fails_strict);
 		return;
 	}
 	fprintf(to, "worker %d: ", (int)step->worker);
@@ -83,7 +83,7 @@ report_pending(struct reloading *reloading)
 }
 
 int
-reloading_start(struct reloading *reloading, reloading_done *done, void *context)
+reloading_start(struct reloading *reloading, bool strict, reloading_done *done, void *context)
 {
 	struct reload_changes changes;
 	bool busy = orders_busy(reloading->orders, NULL);
@@ -108,7 +108,10 @@ reloading_start(struct reloading *reloading, reloading_done *done, void *context
 	}
 	log_report(reloading, LOG_INFO);
 	reloading->pending = changes.with_service;
-	if (reloading->pending.count > 0)
+	reloading->fails_strict = strict && changes.blocks_start;
+	if (reloading->fails_strict)
+		fputs("do not restart yet: the next start would fail\n", reloading->report);
+	else if (reloading->pending.count > 0)
 		report_pending(reloading);
 	settings_warn(reloading->reload->settings, reloading->reload->path, reloading->report);
 	log_report(reloading, LOG_WARNING);
@@ -128,7 +131,7 @@ reloading_resume(struct reloading *reloading)
 {
 	if (!reloading->asked || orders_busy(reloading->orders, NULL))
 		return;
-	if (reloading_start(reloading, NULL, NULL) != 0 && errno != ESHUTDOWN && errno != EINPROGRESS)
+	if (reloading_start(reloading, false, NULL, NULL) != 0 && errno != ESHUTDOWN && errno != EINPROGRESS)
 		log_error("reload: cannot begin: %s", strerror(errno));
 }
 

@@ -24,6 +24,7 @@ struct reloading {
 
 	struct pending pending;	/* the keys that the last valid broker.ini changed and that need a restart */
 	bool is_invalid;	/* the last reload, or else the start, found an error in broker.ini */
+	bool fails_strict;	/* this reload is strict, and the next start would fail */
 	bool asked;		/* a reload waits for its turn */
 	reloading_done *done;
 	void *context;
@@ -35,8 +36,9 @@ struct reloading {
 /*
  * Returns 0 and calls `done` (may be NULL) once, possibly before it returns. Or returns -1 with errno EBUSY (an order is
  * running), ESHUTDOWN, ENOMEM or EINPROGRESS (the broker is starting, and a reload would report it as ready).
+ * With `strict`, `ok` is also false if the next start would fail.
  */
-int reloading_start(struct reloading *reloading, reloading_done *done, void *context);
+int reloading_start(struct reloading *reloading, bool strict, reloading_done *done, void *context);
 
 /* Reloads now or as soon as possible. Several waiting requests make one reload. */
 void reloading_ask(struct reloading *reloading);

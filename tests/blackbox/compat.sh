@@ -252,6 +252,13 @@ an_old_broker_refuses_times() {
 	stop_broker
 }
 
+an_old_broker_refuses_a_strict_reload() {
+	supervisor=$release/logsupervisor start_broker
+	has_status 3 logbroker reload --strict 2>reload.err
+	grep -q 'too old for --strict' reload.err
+	stop_broker
+}
+
 an_old_broker_omits_only_the_lag_in_seconds() {
 	supervisor=$release/logsupervisor start_broker
 	seq 8 | logbroker produce t
@@ -549,6 +556,7 @@ check_release() {
 	fi
 	[ ! -d "$release/tests/libraries" ] || check_libraries
 	[ "$3" != 1.10.0 ] || check seek_moves_the_released_readers # the last release without seek
+	[ "$3" != 1.10.0 ] || check an_old_broker_refuses_a_strict_reload
 	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append
 	if ! release_has client/lib lb_encode_times; then
 		check an_old_broker_refuses_times

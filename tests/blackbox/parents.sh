@@ -1,5 +1,5 @@
 #!/bin/bash
-# A check and a reload warn of a missing directory that would fail the next start.
+# A check and a reload warn of a missing directory that would fail the next start. A strict reload fails.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -15,7 +15,10 @@ a_missing_parent_gets_one_warning() {
 	logbroker reload >reload.err
 	[ "$(cat check.err reload.err | grep -cF "$warning")" -eq 2 ]
 	grep -F "$warning" broker.err | grep -q warning
+	has_status 3 logbroker reload --strict 2>reload.err
+	grep -qF "$warning" reload.err
 	mkdir "${3:-absent}"
+	logbroker reload --strict >reload.err
 	[[ $(logsupervisor -t -f broker.ini 2>&1; logbroker reload) != *'does not exist'* ]]
 	stop_broker
 }

@@ -98,9 +98,11 @@ a_reload_warns_if_a_restart_would_lack_descriptors() {
 	ulimit -n 1024
 	broker_keys=${1:-} start_broker
 	echo 'fits = 600' >>broker.ini
-	logbroker reload >reload.err 2>&1
+	logbroker reload --strict >reload.err 2>&1
 	has_status 1 grep 'would fail' reload.err
 	echo 'too_many = 600' >>broker.ini
+	has_status 3 logbroker reload --strict 2>reload.err
+	grep -q 'do not restart yet' reload.err
 	logbroker reload >reload.err 2>&1
 	grep -q 'the descriptor limit of 1024 is too low.* the next start would fail' reload.err
 	grep -q 'warning.* the next start would fail' broker.err

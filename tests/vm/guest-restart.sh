@@ -49,7 +49,7 @@ the_restart_after_an_upgrade_fails_no_post() {
 # add_topic NAME: follows the advice of the reload.
 add_topic() {
 	configure topics "$1 = 2"
-	expect 'run: systemctl restart logbroker\.service' logbroker reload
+	expect 'run: systemctl restart logbroker\.service' logbroker reload --strict
 	systemctl restart logbroker.service
 	curl -fsS -m 60 -d hello "http://127.0.0.1:9094/topics/$1/1"
 }
