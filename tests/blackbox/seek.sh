@@ -75,6 +75,7 @@ a_preview_counts_records_and_writes_nothing() {
 	    '[{"partition":0,"old":3,"new":9,"repeated":0,"skipped":6},{"partition":1,"old":7,"new":9,"repeated":0,"skipped":2}]' ]
 	seek job/follower t/1 --since 1h -o jsonl
 	[ "$(cat out)" = '{"partition":1,"old":7,"new":0,"repeated":7,"skipped":0}' ]
+	stop_broker
 }
 
 a_mistake_changes_nothing() {
@@ -112,6 +113,7 @@ a_mistake_changes_nothing() {
 	leaves_files 2 'is a lock' job/follower.lock t --to earliest --apply
 	has_status 1 logbroker seek --checkpoint job/follower t --to earliest --apply >/dev/full 2>seek.err
 	[ "$(cat job/follower)" = 0:9,1:9 ]
+	stop_broker
 }
 
 the_printed_command_undoes_the_move() {
@@ -126,6 +128,7 @@ the_printed_command_undoes_the_move() {
 	echo 0:0,1:0 >job/follower
 	seek job/follower t --to end --apply
 	grep -q 'to undo: .* --to 0:0,1:0 --apply$' seek.err
+	stop_broker
 }
 
 removed_records_are_neither_a_target_nor_skipped() {
@@ -142,6 +145,7 @@ removed_records_are_neither_a_target_nor_skipped() {
 	echo 0:2,1:3 >job/follower
 	seek job/follower t --to end --apply
 	grep -q 'to undo: .* --to 0:9,1:3 --apply$' seek.err
+	stop_broker
 }
 
 only_moved_partitions_get_a_fingerprint() {
@@ -154,6 +158,7 @@ only_moved_partitions_get_a_fingerprint() {
 	[ "0:$(xargs <job/directory/0),1:$(cat job/directory/1)" = "$(cat job/follower)" ]
 	[ "$(cut -d ' ' -f 1-3 job/checkpoint.fingerprints)" = '0 9 5000' ]
 	[ ! -e job/follower.fingerprints ]
+	stop_broker
 }
 
 a_damaged_record_gives_no_fingerprint() {
@@ -164,6 +169,7 @@ a_damaged_record_gives_no_fingerprint() {
 	[ "$(cat job/follower)" = 0:2,1:9 ]
 	seek job/directory t/0 --to 2 --apply
 	[ "$(xargs <job/directory/0)" = 2 ]
+	stop_broker
 }
 
 a_place_that_is_a_time_moves_like_its_offset() {
@@ -173,6 +179,7 @@ a_place_that_is_a_time_moves_like_its_offset() {
 	leaves_files 0 'nothing to move' job/follower t --at-most 0:5,1:5 --apply
 	seek job/follower t/0 --to earliest --apply
 	[ "$(cat job/follower)" = 0:0,1:@0 ]
+	stop_broker
 }
 
 a_job_keeps_its_own_partitions() {
@@ -184,6 +191,7 @@ a_job_keeps_its_own_partitions() {
 	[ "$(logbroker consume --checkpoint job/odd t/1)" = 9 ]
 	echo 0:1 >job/follower
 	leaves_files 0 'has no position for t/1' job/follower t --to end
+	stop_broker
 }
 
 a_position_from_another_log_does_not_stay() {
@@ -210,6 +218,7 @@ a_position_from_another_log_does_not_stay() {
 	[ ! -s topics.err ]
 	echo 0:99,1:9 >job/follower
 	leaves_files 8 'would stay' job/follower t --at-most 1:1 --apply
+	stop_broker
 }
 
 topics_needs_no_right_to_read() {
@@ -221,6 +230,7 @@ topics_needs_no_right_to_read() {
 	logbroker topics --checkpoint job/checkpoint >out 2>>topics.err
 	[ ! -s topics.err ]
 	leaves_files 3 ACCESS_DENIED job/follower t/0 --to 6 --apply
+	stop_broker
 }
 
 a_closed_partition_does_not_move() {
@@ -230,6 +240,7 @@ a_closed_partition_does_not_move() {
 	start_broker
 	leaves_files 3 't/1 is closed' job/directory t --to earliest --apply
 	seek job/directory t --to 0:1 --apply
+	stop_broker
 }
 
 a_held_partition_does_not_move() {
@@ -247,6 +258,7 @@ a_held_partition_does_not_move() {
 	seek job/follower t --to earliest --apply
 	grep -q 'cannot tell whether its follower runs' seek.err
 	[ "$(echo job/follower*)" = job/follower ]
+	stop_broker
 }
 
 owners_and_modes_stay() {
@@ -259,6 +271,7 @@ owners_and_modes_stay() {
 		seek "$path" t/0 --to 1 --apply
 	done
 	[ "$(stat -c '%u %g %a' "${files[@]}" job/checkpoint.fingerprints)" = "$before" ]
+	stop_broker
 }
 
 # nothing_is_written_through_a_link LN_OPTION
@@ -281,6 +294,7 @@ nothing_is_written_through_a_link() {
 	if chown -h 12345 job/link 2>/dev/null; then
 		leaves_files 2 'no link of another user' job/link/. t/0 --to 2 --apply
 	fi
+	stop_broker
 }
 
 # seek_with_fault CALL FAULT NUMBER PATH: returns 1 if seek has fewer of those calls.
@@ -311,6 +325,7 @@ repeating_finishes_an_interrupted_move() {
 		done
 		[ $faults -ge 4 ]
 	done
+	stop_broker
 }
 
 restore_prints_the_position_of_each_topic() {
@@ -318,6 +333,7 @@ restore_prints_the_position_of_each_topic() {
 	logbroker backup copy >out
 	logbroker restore copy restored >out 2>restore.err
 	[ "$(sed -n 's/^logbroker: position of //p' restore.err | xargs)" = "t: 0:9,1:9$(printf ,%d:0 {2..10}) t-1: 0:0" ]
+	stop_broker
 }
 
 check a_preview_counts_records_and_writes_nothing
