@@ -118,7 +118,8 @@ public class Worker {
         String reader = "&reader=" + readerName(file);
         if (Files.notExists(file)) {
             savePosition(file, header(readPage(topic, file, "limit=0" + reader), "Stream-Next-Offset"));
-            System.err.println("first start, because " + file.toAbsolutePath() + " had no position; reading from the log start");
+            System.err.println("first start, because " + file.toAbsolutePath() + " had no position; reading from the log start"
+                    + adviseOnName(readerName(file)));
         }
         String position = loadPosition(file);
         String closed = "";
@@ -151,6 +152,14 @@ public class Worker {
     private static String readerName(Path file) {
         String name = file.toFile().getName().replaceAll("[^A-Za-z0-9._-]", "_");
         return name.substring(0, Math.min(name.length(), 32));
+    }
+
+    private static String adviseOnName(String name) {
+        String general = "(?i)\\.?(checkpoint|consumer|cursor|data|follower|offset|pos|position|progress|state)s?(\\.(dat|json|pos|txt))?";
+        if (!name.matches(general)) {
+            return "";
+        }
+        return "; other consumers may also be named \"" + name + "\", so stop this one and rename its file";
     }
 
     /** Runs at SIGTERM and SIGINT. It keeps the lock, so that no further page begins before the JVM exits. */

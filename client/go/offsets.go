@@ -75,7 +75,10 @@ func (g *gateway) describe(ctx context.Context, ask asker) ([]partitionState, *E
 	return topic.Partitions, nil
 }
 
-func (g *gateway) warnOfFirstStart(path string, states []partitionState, starts places) {
+var generalName = regexp.MustCompile(
+	`(?i)^\.?(checkpoint|consumer|cursor|data|follower|offset|pos|position|progress|state)s?(\.(dat|json|pos|txt))?$`)
+
+func (g *gateway) warnOfFirstStart(path, reader string, states []partitionState, starts places) {
 	var following, leftOut int64
 	for partition, state := range states {
 		p, ok := starts[partition]
@@ -89,9 +92,13 @@ func (g *gateway) warnOfFirstStart(path string, states []partitionState, starts 
 		}
 		following, leftOut = following+*state.Watermark-p.offset, leftOut+p.offset-state.Start
 	}
+	advice := ""
+	if generalName.MatchString(reader) {
+		advice = `; other consumers may also be named "` + reader + `", so pass the option WithName`
+	}
 	if following+leftOut > 0 {
-		g.warnings.write("%s: first start, because %s had no position; records that follow: %d, left out: %d",
-			g.name, path, following, leftOut)
+		g.warnings.write("%s: first start, because %s had no position; records that follow: %d, left out: %d%s",
+			g.name, path, following, leftOut, advice)
 	}
 }
 

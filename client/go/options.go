@@ -173,8 +173,8 @@ func WithLimit(records int) Option {
 }
 
 // WithLinger lets records gather for this time after a Batch below the limit has reached the end of the log. With time.Second, a
-// slow stream costs one save a second. By default a Follower asks again at once, and warns if it saves its file very often; 0
-// silences that.
+// slow stream costs one save a second. By default a Follower asks again at once. It warns if it saves its file very often;
+// only 0 silences that.
 func WithLinger(linger time.Duration) Option {
 	return option("WithLinger", linger >= 0, "a duration from 0, such as time.Second", func(o *options) { o.linger = &linger })
 }

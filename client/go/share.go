@@ -77,7 +77,7 @@ func (c *Consumer) addPartitions(ctx context.Context, states []partitionState) *
 		return err
 	}
 	if err = wrap(c.directory.extend(starts)); err == nil {
-		c.gateway.warnOfFirstStart(c.directory.path, states, starts)
+		c.gateway.warnOfFirstStart(c.directory.path, c.pager.name, states, starts)
 	}
 	return err
 }

@@ -100,8 +100,8 @@ export interface FollowOptions extends RangeOptions {
 	limit?: number | undefined;
 	/**
 	 * Milliseconds for which records gather after a batch below `limit` has reached the end of the log. With 1000, a slow
-	 * stream costs one save a second. By default the follower asks again at once, and warns if it saves `file` very often;
-	 * 0 silences that.
+	 * stream costs one save a second. By default the follower asks again at once. It warns if it saves `file` very often;
+	 * only 0 silences that.
 	 */
 	linger?: number | undefined;
 	/** Has the effect of `stop()`. Do not give the same signal to the work on a batch, because that work must finish. */

@@ -293,7 +293,7 @@ decode_json(struct framing_reader *reader, struct framing_record *record, size_t
 	uint8_t *text = reader->buffer + reader->start;
 	char found[JSON_FOUND_BYTES];
 	size_t at;
-	const char *problem = json_read_record(text, size, &record->payload, &record->size, &at);
+	const char *problem = json_read_record(text, size, &record->payload, &record->size, &record->has_key_member, &at);
 
 	if (problem != NULL)
 		return bad(reader, "%s, at byte %lld%s", problem, (long long)(reader->position + (int64_t)at),

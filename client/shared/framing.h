@@ -42,6 +42,7 @@ struct framing_record {
 	size_t size;
 	int64_t position;	/* of its first byte, the framing included, in the input */
 	bool unterminated;	/* lines, nul: the input's last piece, without its delimiter */
+	bool has_key_member;	/* set only with jsonl: the object has a "key", which is not part of the record */
 	const char *warning;	/* NULL, unless the input begins like compressed data or UTF-16, or a terminal has cut a line */
 };
 

@@ -22,6 +22,7 @@ static const char no_string[] = "the payload has another type: a string is missi
 struct json {
 	uint8_t *begin, *next, *end;
 	const char *problem;	/* NULL: none so far */
+	bool has_key;
 };
 
 struct string {
@@ -326,6 +327,8 @@ take_member(struct json *json, struct string *payload)
 
 	if (!take_string(json, &name) || !take(json, ':', "a colon is missing"))
 		return false;
+	if (is(&name, "key") && peek(json) != 'n')
+		json->has_key = true;
 	plain = is(&name, "payload");
 	encoded = is(&name, "payload_base64");
 	if (!plain && !encoded)
@@ -361,7 +364,7 @@ take_record(struct json *json, struct string *payload)
 }
 
 const char *
-json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *payload_bytes, size_t *at)
+json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *payload_bytes, bool *has_key, size_t *at)
 {
 	struct json json = { .begin = line, .next = line, .end = line + bytes };
 	struct string found = { NULL, 0 };
@@ -376,6 +379,7 @@ json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *p
 	*at = (size_t)(json.next - line);
 	*payload = found.bytes;
 	*payload_bytes = found.size;
+	*has_key = json.has_key;
 	return json.problem;
 }
 

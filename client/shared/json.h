@@ -13,8 +13,9 @@
 /*
  * Takes the payload out of a line, where it is decoded: *payload points into the line, whose bytes are no JSON any more.
  * Returns NULL, or what is wrong and, in *at, with which byte of the line.
+ * Sets *has_key if the object has a member "key" that is not null.
  */
-const char *json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *payload_bytes, size_t *at);
+const char *json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *payload_bytes, bool *has_key, size_t *at);
 
 /* Does this result of json_read_record mean that the input is not made of records, as with ordinary JSON Lines? */
 bool json_is_foreign(const char *problem);

@@ -44,7 +44,7 @@ struct consume {
 	struct timestamps timestamps;
 	struct printer printer;
 	bool starting;			/* the next position from the subscription is a partition's start */
-	bool reports_added;		/* a partition without a position is new, so its records before the log start are lost */
+	int32_t first_added;		/* from here on, a partition without a position is new, so its removed records are lost */
 	int result;			/* enum tool_exit of a failure on our side */
 	int64_t waited_ns;		/* for the broker, since the last batch or part of an answer */
 	uint64_t arrivals;		/* the last result of lb_subscription_progress */
@@ -143,17 +143,27 @@ say_quiet_wait(struct consume *consume)
 	tool_say("%s: --to is %" PRId64 ": waiting for more records", consume->topic, consume->options->to_offset);
 }
 
+static const char *
+advise_on_wear(int linger_ms)
+{
+	if (linger_ms < 0)
+		return "add --linger 5s to gather records";
+	if (linger_ms < WEAR_ADVISED_LINGER_MS)
+		return "raise the linger to 5s";
+	return "the linger ends early, so raise --max-bytes or the broker's max_fetch_wait";
+}
+
 /* Only --exec saves after each batch. */
 static void
 say_wear(struct consume *consume, const struct lb_batch *batch)
 {
 	const struct options *options = consume->options;
 
-	if (options->exec == NULL || options->checkpoint == NULL || options->read_linger_ms >= 0)
+	if (options->exec == NULL || options->checkpoint == NULL || batch->lag != 0)
 		return;
-	if (batch->lag == 0 && wear_count_save(&consume->wear, clock_now_ns()))
-		tool_say("%s was saved %d times within a minute, which wears out the disk; add --linger 5s to gather records, "
-		    "or --linger 0 to silence this warning", options->checkpoint, WEAR_SAVES);
+	if (wear_count_save(&consume->wear, options->read_linger_ms, clock_now_ns()))
+		tool_say("%s was saved %d times within ten minutes, which wears out the disk; %s; --linger 0 silences this warning",
+		    options->checkpoint, consume->wear.saves, advise_on_wear(options->read_linger_ms));
 }
 
 /* The subscription's handler. */
@@ -223,35 +233,40 @@ say_move(const struct consume *consume, int32_t partition, int64_t start)
 	    "to resume, leave out --from after the first run");
 }
 
-/* Counts the records of the selected partitions. Returns 0 if the broker does not answer; the subscription reports that. */
-static int64_t
-count_records(const struct consume *consume)
+/* The caller frees the result. Returns NULL if the broker does not answer; the subscription reports that. */
+static struct lb_metadata *
+describe_topic(const struct consume *consume)
 {
 	struct lb_connection_options how = lb_connection_defaults();
 	struct lb_connection *connection = NULL;
 	struct lb_metadata *metadata = NULL;
-	int64_t count = 0;
 
 	if (lb_connection_open(&connection, consume->options->address, &how, NULL) == LB_OK)
 		lb_connection_describe(connection, (const char *[]){ consume->topic }, 1, &metadata, NULL);
-	for (int32_t i = 0; metadata != NULL && i < metadata->topics->partition_count; i++)
+	lb_connection_free(connection);
+	return metadata;
+}
+
+/* Counts the records of the selected partitions. */
+static int64_t
+count_records(const struct consume *consume, const struct lb_metadata *metadata)
+{
+	int64_t count = 0;
+
+	for (int32_t i = 0; i < metadata->topics->partition_count; i++)
 		if (selection_has(consume->selection, i))
 			count += metadata->topics->partitions[i].high_watermark - metadata->topics->partitions[i].log_start_offset;
-	lb_metadata_free(metadata);
-	lb_connection_free(connection);
 	return count;
 }
 
 /* A job that has lost its file, or runs in another directory, repeats or skips the whole topic. */
 static void
-say_first_run(const struct consume *consume)
+say_first_run(const struct consume *consume, int64_t count)
 {
 	const struct options *options = consume->options;
-	int64_t count;
 	char *path;
 
-	if (options->from != OPTIONS_FROM_CHECKPOINT || !checkpoint_is_empty(&consume->progress.checkpoint) ||
-	    (count = count_records(consume)) <= 0)
+	if (count <= 0)
 		return;
 	path = realpath(options->checkpoint, NULL);
 	tool_say("%s is a new checkpoint, so this run %s %" PRId64 " record%s of %s; if the job has run before, restore its file",
@@ -259,6 +274,25 @@ say_first_run(const struct consume *consume)
 	    options->from_unkept == OPTIONS_FROM_LATEST ? "leaves out the" : "starts before the", count, tool_plural(count),
 	    consume->topic);
 	free(path);
+}
+
+/* Decides which partitions count as added. In a first run, they are those that the topic does not have yet. */
+static void
+survey_topic(struct consume *consume)
+{
+	const struct checkpoint *checkpoint = &consume->progress.checkpoint;
+	struct lb_metadata *metadata;
+
+	consume->first_added = INT32_MAX;
+	if (consume->options->from != OPTIONS_FROM_CHECKPOINT)
+		return;
+	if (checkpoint_has_read_all(checkpoint))
+		consume->first_added = 0;
+	if (!checkpoint_is_empty(checkpoint) || (metadata = describe_topic(consume)) == NULL)
+		return;
+	consume->first_added = metadata->topics->partition_count;
+	say_first_run(consume, count_records(consume, metadata));
+	lb_metadata_free(metadata);
 }
 
 static int64_t
@@ -276,18 +310,39 @@ load_position(void *context, const char *topic, int32_t partition)
 		return -2;
 	}
 	if (!consume->selection_valid) {
-		say_first_run(consume);
-		consume->reports_added = consume->options->from == OPTIONS_FROM_CHECKPOINT && consume->options->since_ms < 0 &&
-		    checkpoint_has_read_all(checkpoint);
+		survey_topic(consume);
 		consume->result = note_selection(consume);
 	} else {
 		say_spread(consume);
 	}
 	consume->selection_valid = consume->starting = consume->waiting.answered = true;
-	consume->wear.backlogs++;
+	consume->wear.partitions++;
 	if (next >= 0)
 		lb_subscription_expect(consume->subscription, partition, &checkpoint->positions[partition].last, NULL);
 	return next;
+}
+
+/* If --since leaves out a record that still exists, it also leaves out the removed ones, so they are no loss. */
+static bool
+has_since_left_out(const struct consume *consume, int32_t partition, int64_t start)
+{
+	struct lb_metadata *metadata = consume->options->since_ms > 0 ? describe_topic(consume) : NULL;
+	bool left_out = metadata != NULL && partition < metadata->topics->partition_count &&
+	    start > metadata->topics->partitions[partition].log_start_offset;
+
+	lb_metadata_free(metadata);
+	return left_out;
+}
+
+/* This is no error, because a person may have removed the partition's line. */
+static void
+say_added_loss(const struct consume *consume, int32_t partition, int64_t start)
+{
+	bool added = partition >= consume->first_added && checkpoint_get(&consume->progress.checkpoint, partition) < 0;
+
+	if (added && start > 0 && !has_since_left_out(consume, partition, start))
+		tool_say("%s/%d has no position in %s; skipped %" PRId64 " record%s that retention has removed", consume->topic,
+		    partition, consume->options->checkpoint, start, tool_plural(start));
 }
 
 /*
@@ -303,10 +358,7 @@ keep_start(void *context, const char *topic, int32_t partition, int64_t next_off
 	if (!consume->starting)
 		return 0;
 	say_move(consume, partition, next_offset);
-	/* This is no error, because a person may have removed the partition's line. */
-	if (consume->reports_added && next_offset > 0 && checkpoint_get(&consume->progress.checkpoint, partition) < 0)
-		tool_say("%s/%d has no position in %s; skipped %" PRId64 " record%s that retention has removed", consume->topic,
-		    partition, consume->options->checkpoint, next_offset, tool_plural(next_offset));
+	say_added_loss(consume, partition, next_offset);
 	if (progress_start(&consume->progress, partition, next_offset) == 0)
 		return 0;
 	consume->result = TOOL_INTERNAL;

@@ -267,6 +267,19 @@ check_line(const char *input, const struct framing_record *line, struct lines_se
 		tool_say("%s: a blank line is not JSON (remove such lines with grep '[^[:space:]]'); sending it unchanged", input);
 }
 
+/* Warns once, unless an option chooses the partition. */
+static void
+say_key_member(struct produce *produce, const char *input)
+{
+	const struct options *options = produce->options;
+	bool placed = options->partition >= 0 || options->key != NULL || options->key_delimiter != NULL;
+
+	if (!placed && !produce->key_member_said)
+		tool_say("%s: the member \"key\" is ignored, so records with one key can lose their order; "
+		    "use -k KEY, or begin each payload with its key and use --key-delim", input);
+	produce->key_member_said = true;
+}
+
 /* A blank line that contains the delimiter, such as a tab, has an empty key. */
 static bool
 is_empty_without_key(const struct options *options, const struct framing_record *line)
@@ -307,6 +320,8 @@ send_records(struct produce *produce, const char *input, int fd, struct framing_
 				tool_say("%s: %s; sending it unchanged", input, record.warning);
 			if (produce->options->framing == FRAMING_LINES)
 				check_line(input, &record, &seen);
+			if (produce->options->framing == FRAMING_JSONL && record.has_key_member)
+				say_key_member(produce, input);
 			if (record.unterminated)
 				note_unterminated(produce, input);
 			take_record(produce, input, &record);

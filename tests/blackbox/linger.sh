@@ -102,16 +102,17 @@ a_wrong_time_is_named() {
 	grep -qF -e "--linger '$1': must be a time" reader.err
 }
 
-# frequent_saves_warn_once WARNINGS OPTION...: each command causes the next record. A busy machine may need more than the minute.
+# frequent_saves_warn_once ADVICE OPTION...: each command causes the next record. An empty ADVICE means no warning.
 frequent_saves_warn_once() {
-	local began=$SECONDS warnings
 	start_broker
 	produce_singly a
 	logbroker follow --since 1h -n 1210 --exec 'echo a' "${@:2}" t 2>reader.err |
 	    logbroker produce --linger 0 t
-	warnings=$(grep -c linger reader.err || :)
-	((warnings == 0)) || grep -q 'position was saved 1200 times .* --linger 5s' reader.err
-	((warnings == $1 || (warnings == 0 && SECONDS - began >= 60)))
+	if [ -z "$1" ]; then
+		has_status 1 grep linger reader.err
+	else
+		[ "$(grep -c "position was saved 1200 times within ten minutes.*$1" reader.err)" -eq 1 ]
+	fi
 }
 
 a_backlog_never_warns() {
@@ -136,8 +137,9 @@ check a_small_bare_number_gets_a_hint
 for time in -1s 5x '' 7d; do
 	check a_wrong_time_is_named "$time"
 done
-check frequent_saves_warn_once 1 --checkpoint position
-check frequent_saves_warn_once 0 --checkpoint position --linger 0
-check frequent_saves_warn_once 0
+check frequent_saves_warn_once 'add --linger 5s' --checkpoint position
+check frequent_saves_warn_once 'raise the linger' --checkpoint position --linger 1ms
+check frequent_saves_warn_once '' --checkpoint position --linger 0
+check frequent_saves_warn_once ''
 check a_backlog_never_warns
 finish

@@ -164,7 +164,8 @@ def await_lines(case: Case, count: int) -> None:
 
 
 def has_only_first_start(case: Case) -> bool:
-    return case.stderr() == f"first start, because {Path('position').resolve()} had no position; reading from the log start\n"
+    return case.stderr() == (f"first start, because {Path('position').resolve()} had no position; reading from the log start; "
+                             'other consumers may also be named "position", so stop this one and rename its file\n')
 
 
 def only_temporary_statuses_are_retried(case: Case) -> None:

@@ -1,4 +1,4 @@
-"""Rules 37 and 38, for a follower's linger and the warning without it."""
+"""Rules 37 and 38, for a follower's linger and the warning of frequent saves."""
 
 import itertools
 import socket
@@ -55,6 +55,12 @@ def make_fast_file() -> str:
     mount_small_disk(path.parent)
     path.write_text("0:0\n")
     return str(path)
+
+
+def describe_wear(scene: Scene, file: str, advice: str) -> str:
+    advice = advice.replace("PASS", f"pass {ADVICE[scene.language]} to gather records for a second")
+    return (f"WARN NAME: saved {file} 1200 times within ten minutes, which wears out the disk; {advice}; "
+            "a linger of 0 silences this warning")
 
 
 @rule(37, seconds=2)
@@ -165,15 +171,25 @@ def a_bad_linger_is_a_bad_argument(scene: Scene) -> None:
 def frequent_saves_warn_once_but_not_in_a_backlog(scene: Scene) -> None:
     file = make_fast_file()
     follower = follow_trickle(scene, backlog=10, file=file)
-    began = time.monotonic()
     take(follower, 10 + MANY_SAVES)
     same(list_lines(scene), [], "the warnings before the last save")
-    warning = (f"WARN NAME: saved {file} 1200 times within a minute, which wears out the disk; "
-               f"pass {ADVICE[scene.language]} to gather records for a second, or 0 to silence this warning")
     for count in 1, 10:
         take(follower, count)
-        if time.monotonic() - began < 60:  # a very busy machine saves too slowly for the warning
-            same(list_lines(scene), [warning], "the warnings")
+        same(list_lines(scene), [describe_wear(scene, file, "PASS")], "the warnings")
+
+
+@rule(38, seconds=5, languages=("python", "go", "node"))
+def a_short_linger_warns(scene: Scene) -> None:
+    file = make_fast_file()
+    take(follow_trickle(scene, file=file, linger=0.001), MANY_SAVES + 10)
+    same(list_lines(scene), [describe_wear(scene, file, "the linger is only 1ms, so PASS")], "the warnings")
+
+
+@rule(38, seconds=5, languages=("python", "go", "node"))
+def full_batches_at_the_end_of_the_log_warn(scene: Scene) -> None:
+    file = make_fast_file()
+    take(follow_trickle(scene, file=file, limit=1, linger=1), MANY_SAVES + 10)
+    same(list_lines(scene), [describe_wear(scene, file, "full batches do not linger, so raise the limit")], "the warnings")
 
 
 @rule(38, seconds=5, languages=("python", "go", "node"))

@@ -104,6 +104,20 @@ def a_consumer_reports_its_first_start_once_if_the_topic_has_records(scene: Scen
                     describe_first_start(Path.cwd() / "moved", 5, 2))
 
 
+@rule(25)
+def a_first_start_advises_against_a_general_name(scene: Scene) -> None:
+    scene.fill(["a"])
+    topic = open_topic(scene)
+    topic.follow(file="position").do("next")
+    topic.follow(file="billing.position").do("next")
+    catch_up(topic, directory="Offsets")
+    option = "WithName" if scene.language == "go" else "name"
+    lines = [describe_first_start(Path.cwd() / name, 1, 0) for name in ("position", "billing.position", "Offsets")]
+    lines[0] += f'; other consumers may also be named "position", so pass the option {option}'
+    lines[2] += f'; other consumers may also be named "Offsets", so pass the option {option}'
+    expect_warnings(scene, *lines)
+
+
 @rule(25, partitions=1)
 def a_new_partition_is_no_first_start(scene: Scene) -> None:
     catch_up(scene.topic)

@@ -33,6 +33,7 @@ class Stopped extends Error {}
 class Consumer {
 	#gateway;
 	#directory;
+	#reader;
 	#pages;
 	#share;
 	#start;
@@ -60,7 +61,8 @@ class Consumer {
 		if (share !== undefined && position !== undefined) throw new TypeError("give a position or a share, not both");
 		this.#gateway = gateway;
 		this.#directory = new Directory(directory, gateway.topic);
-		this.#pages = new Pages(gateway, encodeReader(name, this.#directory.path));
+		this.#reader = encodeReader(name, this.#directory.path);
+		this.#pages = new Pages(gateway, this.#reader);
 		this.#share = checkShare(share);
 		this.#start = encodeTime("since", since);
 		if (position !== undefined) this.#start = `&on_gap=earliest${encodePosition(checkPosition(position))}`;
@@ -156,7 +158,7 @@ class Consumer {
 			if (now() >= this.#due.failure) throw new Unavailable(text);
 			if (now() - began > COUNT_MS) this.#remind(text, 0);
 		}
-		if (known === 0) warnOfFirstStart(this.#gateway, this.#directory.path, logs, places);
+		if (known === 0) warnOfFirstStart(this.#gateway, this.#directory.path, this.#reader, logs, places);
 		this.#noteProgress();
 		return true;
 	}

@@ -21,6 +21,7 @@ class Follower {
 	#gateway;
 	#file;
 	#position;
+	#reader;
 	#pages;
 	#start;
 	#hasOffsets;
@@ -46,7 +47,8 @@ class Follower {
 		const selected = checkPartitions(partitions);
 		this.#gateway = gateway;
 		this.#file = file === undefined ? undefined : new PositionFile(file);
-		this.#pages = new Pages(gateway, encodeReader(name, file));
+		this.#reader = encodeReader(name, file);
+		this.#pages = new Pages(gateway, this.#reader);
 		this.#position = position === undefined ? NO_POSITION : checkPosition(position);
 		this.#start = encodeTime("since", since) + encodeOffsets(checkOffsets(offsets, since), selected);
 		this.#hasOffsets = offsets !== undefined;
@@ -108,7 +110,8 @@ class Follower {
 			this.#pages.report(page);
 			skipped += page.skipped;
 			const hasRecords = page.records.length > 0; // The program may empty the array.
-			const hasCaughtUp = hasRecords && page.records.length < this.#limit && page.isUpToDate;
+			const hasCaughtUp = hasRecords && page.isUpToDate;
+			const isFull = page.records.length >= this.#limit;
 			const arrival = now();
 			if (hasRecords) {
 				yield Object.assign(page.records, { position: page.position, skipped });
@@ -117,7 +120,7 @@ class Follower {
 			if (page.position !== this.#position) await this.#file?.save(page.position);
 			this.#position = page.position;
 			if (hasRecords) this.#backlog?.noteBatch();
-			if (hasCaughtUp && !this.#backlog) await this.#linger.wait(this.#deadline, arrival);
+			if (hasCaughtUp && !this.#backlog) await this.#linger.wait(this.#deadline, arrival, isFull);
 		}
 	}
 
@@ -127,7 +130,7 @@ class Follower {
 		await this.#ask(async (deadline) => {
 			const logs = await fetchPartitions(gateway, deadline), partitions = this.#partitions ?? [...logs.keys()];
 			const starts = await fetchPlaces(gateway, partitions, () => encodePosition(position), deadline);
-			warnOfFirstStart(gateway, path, logs, starts);
+			warnOfFirstStart(gateway, path, this.#reader, logs, starts);
 		}).catch(() => {});
 	}
 

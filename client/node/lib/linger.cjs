@@ -1,16 +1,17 @@
-// Lets records gather for a follower at the end of the log. Without the option, it warns once of frequent saves.
+// Lets records gather for a follower at the end of the log, and warns once of frequent saves.
 "use strict";
 const { now } = require("./clock.cjs");
 const { TIMER_MAX_MS } = require("./deadline.cjs");
 
-const MANY_SAVES = 1200; // This many in a minute cause the warning.
+const MANY_SAVES = 1200; // This many in one period cause the warning.
+const PERIOD_MS = 600_000;
 
 class Linger {
 	#gateway;
 	#ms;
 	#path;
 	#saves = 0;
-	#minuteEnd = -Infinity;
+	#periodEnd = -Infinity;
 
 	/** @param {import("./gateway.cjs").Gateway} gateway @param {number | undefined} ms @param {string | undefined} path */
 	constructor(gateway, ms, path) {
@@ -25,27 +26,34 @@ class Linger {
 	/**
 	 * Call this after saving a batch that reached the end of the log.
 	 * @param {import("./deadline.cjs").Deadline} deadline @param {number} arrival The clock's time of that batch.
+	 * @param {boolean} isFull
 	 */
-	async wait(deadline, arrival) {
-		if (this.#ms !== undefined) {
-			const left = arrival + this.#ms - now();
-			if (left > 0) await deadline.sleep(left);
-		} else if (this.#path && this.#saves < MANY_SAVES) {
-			this.#countSave(arrival);
-		}
+	async wait(deadline, arrival, isFull) {
+		if (this.#path && this.#ms !== 0 && this.#saves < MANY_SAVES) this.#countSave(arrival, isFull);
+		if (this.#ms === undefined || isFull) return;
+		const left = arrival + this.#ms - now();
+		if (left > 0) await deadline.sleep(left);
 	}
 
-	/** @param {number} arrival */
-	#countSave(arrival) {
-		if (arrival >= this.#minuteEnd) {
-			this.#minuteEnd = arrival + 60_000;
+	/** @param {number} arrival @param {boolean} isFull */
+	#countSave(arrival, isFull) {
+		if (arrival >= this.#periodEnd) {
+			this.#periodEnd = arrival + PERIOD_MS;
 			this.#saves = 0;
 		}
 		this.#saves++;
 		if (this.#saves < MANY_SAVES) return;
 		const { name, warn } = this.#gateway;
-		warn(`${name}: saved ${this.#path} ${MANY_SAVES} times within a minute, which wears out the disk; `
-			+ "pass { linger: 1000 } to gather records for a second, or 0 to silence this warning");
+		warn(`${name}: saved ${this.#path} ${MANY_SAVES} times within ten minutes, which wears out the disk; `
+			+ `${this.#advise(isFull)}; a linger of 0 silences this warning`);
+	}
+
+	/** @param {boolean} isFull */
+	#advise(isFull) {
+		if (this.#ms && this.#ms >= 1000) return "full batches do not linger, so raise the limit";
+		let advice = "pass { linger: 1000 } to gather records for a second";
+		if (isFull) advice = `raise the limit and ${advice}`;
+		return this.#ms ? `the linger is only ${this.#ms}ms, so ${advice}` : advice;
 	}
 }
 

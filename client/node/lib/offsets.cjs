@@ -5,6 +5,8 @@ const { makeForeignAnswerError } = require("./page.cjs");
 
 const POSITION_PARTITIONS_MAX = 128;
 const CLOCK_SLACK_SECONDS = 5;
+const GENERAL_NAME =
+	/^&reader=(\.?(checkpoint|consumer|cursor|data|follower|offset|pos|position|progress|state)s?(\.(dat|json|pos|txt))?)$/i;
 
 /**
  * @import { Deadline } from "./deadline.cjs"
@@ -46,8 +48,11 @@ async function fetchPartitions(gateway, deadline) {
 	return logs;
 }
 
-/** @param {Gateway} gateway @param {string} path @param {Logs} logs @param {Map<number, string>} starts */
-function warnOfFirstStart({ name, warn }, path, logs, starts) {
+/**
+ * @param {Gateway} gateway @param {string} path @param {string} reader The result of encodeReader.
+ * @param {Logs} logs @param {Map<number, string>} starts
+ */
+function warnOfFirstStart({ name, warn }, path, reader, logs, starts) {
 	let following = 0, leftOut = 0;
 	for (const [partition, { start, end }] of logs) {
 		const place = starts.get(partition);
@@ -56,9 +61,11 @@ function warnOfFirstStart({ name, warn }, path, logs, starts) {
 		following += end - offset;
 		leftOut += offset - start;
 	}
+	const general = GENERAL_NAME.exec(reader);
+	const advice = general ? `; other consumers may also be named "${general[1]}", so pass the option name` : "";
 	if (following + leftOut > 0)
 		warn(`${name}: first start, because ${path} had no position; `
-			+ `records that follow: ${following}, left out: ${leftOut}`);
+			+ `records that follow: ${following}, left out: ${leftOut}${advice}`);
 }
 
 /**

@@ -1,4 +1,4 @@
-"""Lets records gather for a follower at the end of the log. Without the option, it warns once of frequent saves."""
+"""Lets records gather for a follower at the end of the log, and warns once of frequent saves."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from pathlib import Path
 from ._gateway import Gateway
 from ._waiting import Waiter, clock
 
-MANY_SAVES = 1200  # This many in a minute cause the warning.
+MANY_SAVES = 1200  # This many in one period cause the warning.
+PERIOD_SECONDS = 600
 
 
 class Linger:
@@ -22,23 +23,30 @@ class Linger:
         self._seconds = seconds
         self._path = path
         self._saves = 0
-        self._minute_end = -math.inf
+        self._period_end = -math.inf
 
-    async def wait(self, waiter: Waiter, arrival: float) -> None:
+    async def wait(self, waiter: Waiter, arrival: float, is_full: bool) -> None:
         """Call this after saving a batch that reached the end of the log. `arrival` is the clock's time of that batch."""
-        if self._seconds is not None:
+        if self._path and self._seconds != 0 and self._saves < MANY_SAVES:
+            self._count_save(arrival, is_full)
+        if self._seconds is not None and not is_full:
             await waiter.sleep(arrival + self._seconds - clock())
-        elif self._path and self._saves < MANY_SAVES:
-            self._count_save(arrival)
 
-    def _count_save(self, arrival: float) -> None:
-        if arrival >= self._minute_end:
-            self._minute_end = arrival + 60
+    def _count_save(self, arrival: float, is_full: bool) -> None:
+        if arrival >= self._period_end:
+            self._period_end = arrival + PERIOD_SECONDS
             self._saves = 0
         self._saves += 1
         if self._saves == MANY_SAVES:
             self._gateway.warn(
-                f"{self._gateway.name}: saved {self._path} {MANY_SAVES} times within a minute, "
-                "which wears out the disk; "
-                "pass linger=1 to gather records for a second, or 0 to silence this warning"
+                f"{self._gateway.name}: saved {self._path} {MANY_SAVES} times within ten minutes, "
+                f"which wears out the disk; {self._advise(is_full)}; a linger of 0 silences this warning"
             )
+
+    def _advise(self, is_full: bool) -> str:
+        if self._seconds and self._seconds >= 1:
+            return "full batches do not linger, so raise the limit"
+        advice = "pass linger=1 to gather records for a second"
+        if is_full:
+            advice = f"raise the limit and {advice}"
+        return f"the linger is only {self._seconds * 1000:g}ms, so {advice}" if self._seconds else advice

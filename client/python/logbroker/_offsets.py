@@ -16,6 +16,11 @@ from ._records import Since, format_partitions, join_numbers
 
 Offsets = Union[Mapping[int, int], Mapping[str, int], None]  # JSON turns the keys into strings.
 
+_GENERAL_NAME = re.compile(
+    r"&reader=(\.?(checkpoint|consumer|cursor|data|follower|offset|pos|position|progress|state)s?(\.(dat|json|pos|txt))?)",
+    re.IGNORECASE,
+)
+
 POSITION_PARTITIONS = 128  # A position holds this many, so a wider topic is read in sets.
 CLOCK_SLACK_SECONDS = 5
 PLACE = re.compile(r"[0-9]{1,20}(:[0-9]{1,10}:[0-9a-f]{8})?|@[0-9]{1,19}")
@@ -82,7 +87,8 @@ class Survey:
         except (ValueError, LookupError, TypeError):
             raise self._gateway.explain_foreign_answer() from None
 
-    def warn_of_first_start(self, path: Path, logs: Mapping[int, Partition | None], starts: Mapping[int, str]) -> None:
+    def warn_of_first_start(self, path: Path, reader: str, logs: Mapping[int, Partition | None], starts: Mapping[int, str]) -> None:
+        """`reader` is the result of format_name."""
         following = 0
         left_out = 0
         for number, place in starts.items():
@@ -91,9 +97,11 @@ class Survey:
                 following = following + log.end - offset
                 left_out = left_out + offset - log.start
         if following or left_out:
+            general = _GENERAL_NAME.fullmatch(reader)
+            advice = f'; other consumers may also be named "{general[1]}", so pass the option name' if general else ""
             self._gateway.warn(
                 f"{self._gateway.name}: first start, because {path} had no position; "
-                f"records that follow: {following}, left out: {left_out}",
+                f"records that follow: {following}, left out: {left_out}{advice}",
                 log_loss if left_out else None,
             )
 
