@@ -155,7 +155,8 @@ public class Worker {
     }
 
     private static String adviseOnName(String name) {
-        String general = "(?i)\\.?(checkpoint|consumer|cursor|data|follower|offset|pos|position|progress|state)s?(\\.(dat|json|pos|txt))?";
+        String general = "(?i)\\.?(checkpoint|consumer|cursor|data|follower|offset|pos|position|progress|state)s?"
+                + "(\\.(dat|json|pos|txt))?";
         if (!name.matches(general)) {
             return "";
         }
