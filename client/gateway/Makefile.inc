@@ -6,7 +6,8 @@ libgateway_a_SOURCES = \
 	%D%/exchange.c %D%/exchange.h %D%/guard.c %D%/guard.h %D%/http.c %D%/http.h %D%/keys.c %D%/keys.h \
 	%D%/follow.c %D%/follow.h %D%/query.c %D%/query.h \
 	%D%/range.c %D%/range.h %D%/read.c %D%/read.h %D%/render.c %D%/render.h %D%/reply.c %D%/reply.h %D%/route.c %D%/route.h \
-	%D%/drain.c %D%/drain.h %D%/site.c %D%/site.h %D%/spread.c %D%/spread.h %D%/uplink.c %D%/uplink.h
+	%D%/drain.c %D%/drain.h %D%/site.c %D%/site.h %D%/spread.c %D%/spread.h %D%/uplink.c %D%/uplink.h \
+	%D%/budget.c %D%/budget.h %D%/pool.c %D%/pool.h %D%/stall.c %D%/stall.h
 gateway_libraries = libgateway.a libclient.a libservice.a libconfig.a liblogbroker-event.la liblogbroker.la libcommon.a \
 	$(EVENT_CORE_LIBS) $(INIH_LIBS) $(HTTP_PARSER_LIBS) -lz
 

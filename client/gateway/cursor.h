@@ -101,8 +101,8 @@ void cursor_require_check(struct cursor *cursor);
 /* Compares the record before the place with its fingerprint. The cursor stays unchecked if the record is incomplete. */
 bool cursor_compare(struct cursor *cursor, enum lb_walk_result result, const struct lb_record *record);
 
-/* Notes why the cursor's call has failed. */
-void cursor_take_error(struct cursor *cursor, enum lb_code code);
+/* Notes why the cursor's call has failed. Returns true if the read can go on, or false if it must retry or fail. */
+bool cursor_take_error(struct cursor *cursor, enum lb_code code);
 
 /* Refuses the read because its offset is beyond the end of the log. */
 bool cursor_refuse_end(struct cursor *cursor, int64_t watermark);
@@ -120,7 +120,7 @@ void cursor_list_all(struct exchange *exchange);
 void cursor_end_all(struct exchange *exchange);
 
 /*
- * Returns the `partition` for uplink_choose_read. Probes get negative numbers, which no partition has. Those of eight partitions
+ * Returns the `partition` for pool_choose_read. Probes get negative numbers, which no partition has. Those of eight partitions
  * share a link: one link for all would make their disk reads wait for each other, and one for each would cost more system calls.
  * Followers have their own links for probes, because their records are usually cached.
  */

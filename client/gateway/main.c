@@ -3,7 +3,7 @@
  *
  *   client.c -> route.c -> append.c  (body.c)             -> exchange.c -> answer.c    to the client
  *   (http.c)   (query.c)   spread.c  (keys.c, append.c)   -> uplink.c                  to the broker
- *                          read.c    (reply.c, render.c)
+ *                          read.c    (reply.c, render.c)     (pool.c, budget.c, stall.c)
  *                          catalog.c (cursor.c)
  */
 #include <errno.h>

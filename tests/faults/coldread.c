@@ -7,6 +7,8 @@
  *	loop pread	the loop (the process's first thread) has read a segment file in a way that may wait for the disk, or has
  *			begun to
  *	loop sendfile	the loop has sent what was not in memory
+ *
+ * With COLDREAD_INODES, a waiting thread also reports "inode N waits". A test releases one segment by making it executable.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -70,6 +72,27 @@ in_loop(void)
 	return syscall(SYS_gettid) == getpid();
 }
 
+static bool
+is_released(int fd)
+{
+	struct stat st;
+
+	return fstat(fd, &st) == 0 && (st.st_mode & S_IXUSR) != 0;
+}
+
+static void
+report_held(int fd)
+{
+	struct stat st;
+	char line[64];
+
+	report("held\n");
+	if (getenv("COLDREAD_INODES") != NULL && fstat(fd, &st) == 0) {
+		snprintf(line, sizeof line, "inode %llu waits\n", (unsigned long long)st.st_ino);
+		report(line);
+	}
+}
+
 static void
 before_read(int fd)
 {
@@ -81,9 +104,9 @@ before_read(int fd)
 		report("loop pread\n");
 	if (held == NULL || !is_segment(fd, held))
 		return;
-	for (; says_hold(); told = true) {
+	for (; says_hold() && !is_released(fd); told = true) {
 		if (!told)
-			report("held\n");
+			report_held(fd);
 		nanosleep(&moment, NULL);
 	}
 }

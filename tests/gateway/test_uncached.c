@@ -1,8 +1,10 @@
 /* Readers that wait for the disk do not delay the others of their worker. coldread.so holds each read of an evicted log. */
 #include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "tests/gateway/topic_kit.h"
@@ -14,19 +16,19 @@ static char hold_path[PATH_BYTES], report_path[PATH_BYTES];
 static struct web readers[PARTITIONS];
 static int reader_count;
 
-/* The arguments are lines of [broker] and of [gateway]. */
 static void
-start_broker(const char *broker_keys, const char *gateway_keys)
+start_configured(struct broker_config config)
 {
 	static char preload[2 * PATH_BYTES], hold[2 * PATH_BYTES], report[2 * PATH_BYTES];
-	static const char *const environment[] = { preload, hold, report, "COLDREAD_HELD=/t-", NULL };
+	static const char *const environment[] = { preload, hold, report, "COLDREAD_HELD=/t-", "COLDREAD_INODES=1", NULL };
 	char module[PATH_BYTES];
 
 	clockhold_stop();
 	broker_build_path("tests/faults/coldread.so", module, sizeof(module));
 	snprintf(preload, sizeof(preload), "LD_PRELOAD=%s", module);
-	broker_prepare(&broker, &(struct broker_config){ .broker = broker_keys, .gateway = gateway_keys, .topics = "t = 64\n",
-	    .log = "flush_interval = off\n", .workers = 1, .environment = environment });
+	config.log = "flush_interval = off\n";
+	config.environment = environment;
+	broker_prepare(&broker, &config);
 	snprintf(hold_path, sizeof(hold_path), "%s/hold", broker.directory);
 	snprintf(report_path, sizeof(report_path), "%s/report", broker.directory);
 	snprintf(hold, sizeof(hold), "COLDREAD_FILE=%s", hold_path);
@@ -34,6 +36,14 @@ start_broker(const char *broker_keys, const char *gateway_keys)
 	procs_write_file(report_path, "", 0);
 	session_launch();
 	web = web_open();
+}
+
+/* The arguments are lines of [broker] and of [gateway]. */
+static void
+start_broker(const char *broker_keys, const char *gateway_keys)
+{
+	start_configured((struct broker_config){ .broker = broker_keys, .gateway = gateway_keys, .topics = "t = 64\n",
+	    .workers = 1 });
 }
 
 static bool
@@ -179,7 +189,7 @@ START_TEST(readers_of_63_partitions_leave_connections_for_others)
 }
 END_TEST
 
-/* The worker leaves the second reader's probes unread, so the gateway closes their new links. With _i, one link is not new. */
+/* The worker leaves the second reader's probes unread on their new links. With _i, one link is not new. */
 START_TEST(a_read_of_the_topic_waits_while_its_worker_answers_others)
 {
 	enum { STEP_MS = 100, STEPS = 50, LEAP_MS = 2450 };	/* After the leap, the first 3 seconds leave no time for a retry. */
@@ -211,22 +221,172 @@ START_TEST(a_read_of_the_topic_waits_while_its_worker_answers_others)
 }
 END_TEST
 
+static const struct {
+	const char *target;
+	int readers;
+} hung_reads[] = { { "0?offset=0", 1 }, { "records", 1 }, { "0?offset=0", 6 }, { "records", 6 } };
+
+/* The readers come a second apart, so their deadlines differ when the link's timeout of 30 seconds ends. */
 START_TEST(a_read_that_hangs_ends_although_its_worker_answers_others)
 {
 	start_broker(NULL, "");
 	append_text(LAST, "new");
 	if (!hold_partitions(0, 0, "old"))
 		return;
-	add_reader(_i ? "records" : "0?offset=0");
-	await_held_reads(1);
-	for (int seconds = 0; wire_silent(readers[0].fd, 1); seconds++) {
-		ck_assert_int_lt(seconds, 300);
+	for (int seconds = 0; seconds < 40; seconds++) {
+		if (reader_count < hung_reads[_i].readers) {
+			add_reader(hung_reads[_i].target);
+			await_held_reads(1);
+		}
 		expect_cached("63?offset=0", "new\n");
 		clockhold_advance(1000);
 	}
-	web_expect(&readers[0], 503, "does not answer");
-	web_close(&readers[--reader_count]);
+	while (reader_count > 0) {
+		web_expect(&readers[--reader_count], 503, "does not answer");
+		web_close(&readers[reader_count]);
+	}
 	finish_readers(NULL);
+}
+END_TEST
+
+/* Advances the clock in small steps, and wakes the gateway after each. */
+static void
+pass_time(int ms)
+{
+	for (; ms > 0; ms -= 100) {
+		clockhold_advance(100);
+		expect_request("GET /unknown", 404);
+	}
+}
+
+/* Lists the segments at which a read waits, and returns their number. */
+static int
+find_waiting(char paths[PARTITIONS][PATH_BYTES])
+{
+	struct stat status;
+	int count = 0;
+
+	for (int partition = 0; partition < PARTITIONS; partition++) {
+		broker_partition_path(&broker, "t", partition, 0, paths[count], PATH_BYTES);
+		if (stat(paths[count], &status) == 0 && (status.st_mode & S_IXUSR) == 0 &&
+		    procs_count_lines(report_path, format_text("inode %llu waits", (unsigned long long)status.st_ino), NULL) > 0)
+			count++;
+	}
+	return count;
+}
+
+/* Checks and removes each reader that has its answer. */
+static void
+take_answers(void)
+{
+	for (int i = reader_count - 1; i >= 0; i--) {
+		if (wire_silent(readers[i].fd, 1))
+			continue;
+		web_expect(&readers[i], 200, "old\n");
+		web_close(&readers[i]);
+		readers[i] = readers[--reader_count];
+	}
+}
+
+static bool
+is_done_or_waiting(void *paths)
+{
+	take_answers();
+	return reader_count == 0 || find_waiting(paths) > 0;
+}
+
+static double
+count_fetched_bytes(void)
+{
+	return broker_metric(&broker, "logbroker_fetched_bytes_total", NULL);
+}
+
+static bool
+has_fetched_more(void *bytes)
+{
+	return count_fetched_bytes() > *(double *)bytes;
+}
+
+/* Lets each read of the disk take `read_ms`, until all readers have their records. */
+static void
+run_slow_disk(int read_ms)
+{
+	static char paths[PARTITIONS][PATH_BYTES];
+
+	while (broker_wait(is_done_or_waiting, paths, BROKER_STOP_MS) && reader_count > 0) {
+		double bytes;
+
+		pass_time(read_ms);
+		take_answers();
+		ck_assert_int_eq(broker_count_log(&broker, "does not answer"), 0);
+		bytes = count_fetched_bytes();
+		for (int i = find_waiting(paths) - 1; i >= 0; i--)
+			ck_assert_int_eq(chmod(paths[i], S_IRWXU), 0);
+		ck_assert(broker_wait(has_fetched_more, &bytes, BROKER_STOP_MS));
+	}
+	ck_assert_int_eq(reader_count, 0);
+}
+
+static const struct {
+	int read_ms, last_partition;
+	const char *targets[4];
+} slow_disks[] = {
+	{ 300, 7, { "records?partitions=0,1,2,3,4,5,6,7", "records?partitions=0,1,2,3,4,5,6,7" } },
+	{ 2800, 9, { "records?partitions=0,1,8,9", "records?partitions=0,1" } },
+	{ 1700, LAST, { "records", "records", "records" } },
+};
+
+START_TEST(a_slow_disk_is_not_taken_for_a_stalled_worker)
+{
+	start_broker(NULL, "");
+	if (!hold_partitions(0, slow_disks[_i].last_partition, "old"))
+		return;
+	for (const char *const *target = slow_disks[_i].targets; *target != NULL; target++) {
+		add_reader(*target);
+		await_held_reads(1);
+	}
+	run_slow_disk(slow_disks[_i].read_ms);
+	finish_readers(NULL);
+}
+END_TEST
+
+/* Some of the read's new links reach the frozen worker, while the others wait for the disk. In one row, it also has METADATA. */
+START_TEST(a_frozen_worker_of_another_topic_fails_no_slow_read)
+{
+	pid_t frozen;
+
+	start_configured((struct broker_config){ .gateway = "", .topics = "t = 64\nu = 1\n", .workers = 2,
+	    .sections = _i ? "[topic t]\ngroup = 1\n[topic u]\ngroup = 0\n" : "[topic t]\ngroup = 0\n[topic u]\ngroup = 1\n" });
+	append_text(LAST, "new");
+	frozen = broker_worker_of(&broker, "u", 0);
+	if (!hold_partitions(0, 1, "old"))
+		return;
+	broker_freeze(frozen);
+	add_reader("records");
+	for (int seconds = 0; seconds < 4; seconds++) {
+		pass_time(1000);
+		expect_cached("63?offset=0", "new\n");
+	}
+	release_readers("old\n");
+	kill(frozen, SIGCONT);
+	end_test();
+}
+END_TEST
+
+START_TEST(a_worker_that_freezes_after_its_greeting_gives_503_until_it_continues)
+{
+	start_broker(NULL, "");
+	if (!hold_partitions(0, 0, "old"))
+		return;
+	add_reader("0?offset=0");
+	await_held_reads(1);
+	broker_freeze(broker.workers[0]);
+	pass_time(3500);
+	web_expect(&readers[0], 503, "does not answer for partition 0 (worker 0)");
+	web_close(&readers[--reader_count]);
+	kill(broker.workers[0], SIGCONT);
+	add_reader("0?offset=0");
+	finish_readers("old\n");
 }
 END_TEST
 
@@ -306,7 +466,11 @@ main(void)
 	tcase_add_loop_test(tests, readers_of_63_partitions_delay_no_read_of_a_cached_record, 0, 2);
 	tcase_add_test(tests, readers_of_63_partitions_leave_connections_for_others);
 	tcase_add_loop_test(tests, a_read_of_the_topic_waits_while_its_worker_answers_others, 0, 2);
-	tcase_add_loop_test(tests, a_read_that_hangs_ends_although_its_worker_answers_others, 0, 2);
+	tcase_add_loop_test(tests, a_read_that_hangs_ends_although_its_worker_answers_others, 0,
+	    sizeof(hung_reads) / sizeof(hung_reads[0]));
+	tcase_add_loop_test(tests, a_slow_disk_is_not_taken_for_a_stalled_worker, 0, sizeof(slow_disks) / sizeof(slow_disks[0]));
+	tcase_add_loop_test(tests, a_frozen_worker_of_another_topic_fails_no_slow_read, 0, 2);
+	tcase_add_test(tests, a_worker_that_freezes_after_its_greeting_gives_503_until_it_continues);
 	tcase_add_test(tests, a_large_record_delays_none_of_another_partition);
 	tcase_add_test(tests, a_reader_delays_no_follower_of_a_polled_partition);
 	return broker_main(suite);
