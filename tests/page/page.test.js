@@ -185,9 +185,9 @@ describe("the live page", { concurrency: 6 }, () => {
 			broker.follow(test, "orders");
 			await broker.read("audit", "orders", [4990]);
 			await broker.read("billing", "orders", [0, 0]);
-			await see(page, "#consumers tr", /^auditpartitions missingorders1001 of 2 partitions/);
+			await see(page, FIRST_CONSUMER, /^auditpartitions missingorders1001 of 2 partitions/);
 			await see(page, "#consumers tr", /^unnamed readersactive/);
-			await see(page, FIRST_CONSUMER, /^billingactiveorders20,00002 of 2 partitions/);
+			await see(page, `${FIRST_CONSUMER} + tr`, /^billingactiveorders20,00002 of 2 partitions/);
 			await see(page, ".reading", "20,000 records: billing on orders");
 			await see(page, FIRST_TOPIC, "20,000 (billing)");
 			await takeScreenshot(page, "consumers");

@@ -178,14 +178,15 @@ class PagedTable {
 	 * @param {string} noun The section's ID is its plural.
 	 * @param {SortedColumn<T>[]} columns
 	 * @param {number} pageRows
-	 * @param {SortedColumn<T>} column The first order. Sorting by state puts problems first.
 	 */
-	constructor(noun, columns, pageRows, column = STATE_COLUMN) {
+	constructor(noun, columns, pageRows) {
 		this.noun = noun;
 		this.columns = columns;
 		this.pageRows = pageRows;
 		this.section = find(`#${noun}s`);
-		this.view = { rows: /** @type {T[]} */ ([]), column, descending: !column.isText, page: 0 };
+		// Sorting by state puts problems first. Rows with the same state keep their order, so consumers stay sorted by lag.
+		const column = /** @type {SortedColumn<T>} */ (STATE_COLUMN);
+		this.view = { rows: /** @type {T[]} */ ([]), column, descending: false, page: 0 };
 	}
 
 	setUp() {
@@ -239,7 +240,7 @@ class PagedTable {
 	}
 }
 
-const consumerTable = new PagedTable("consumer", CONSUMER_COLUMNS, 10, CONSUMER_COLUMNS[3]);
+const consumerTable = new PagedTable("consumer", CONSUMER_COLUMNS, 10);
 const topicTable = new PagedTable("topic", TOPIC_COLUMNS, 10);
 const partitionTable = new PagedTable("partition", PARTITION_COLUMNS, 25);
 
