@@ -1,4 +1,4 @@
-# Prometheus alert rules for logbroker. See MONITORING and CONSUMERS in logbroker-operations(7).
+# Prometheus alert rules for logbroker; they need Prometheus 2.33. See MONITORING and CONSUMERS in logbroker-operations(7).
 # Name the scrape job "logbroker" and scrape at least once a minute (the dashboard needs every 15 s). Page for "critical" only.
 groups:
   - name: logbroker
@@ -141,7 +141,39 @@ groups:
             The journal names the limit. Look for a client that leaks connections, or raise max_connections, LimitNOFILE
             or buffer_bytes.
 
+      # A crash loop. In the order of the terms: the reader has lag, still asks for records, was not rewound, and does not advance.
+      # Its position is the watermarks minus its lag. Only partitions that are now 5 minutes behind count, because each restart
+      # may advance the others. A scrape is not atomic, so the positions are compared as ranges.
+      # The windows bridge the gaps between restarts. The delay exceeds them, so one long batch does not count.
+      - alert: LogbrokerReaderStuck
+        expr: |
+          min_over_time(logbroker_reader_lag_records{reader!=""}[5m]) > 0
+            and min_over_time(logbroker_reader_idle_seconds[5m]) < 120
+            and max_over_time(logbroker_reader_lag_records[5m]) - max_over_time(logbroker_reader_lag_records[5m] offset 8m)
+              <= on (job, instance, topic) group_left ()
+                sum by (job, instance, topic) (logbroker_partition_high_watermark
+                  - min_over_time(logbroker_partition_high_watermark[15m]))
+            and min_over_time((
+                sum by (job, instance, topic) (logbroker_partition_high_watermark
+                  and max_over_time(logbroker_partition_reader_lag_records[5m] @ end())
+                    > logbroker_partition_high_watermark @ end() - min_over_time(logbroker_partition_high_watermark[5m] @ end()))
+                - on (job, instance, topic) group_right () logbroker_reader_lag_records
+              )[5m:15s]) <= max_over_time((
+                sum by (job, instance, topic) (logbroker_partition_high_watermark
+                  and max_over_time(logbroker_partition_reader_lag_records[5m] @ end())
+                    > logbroker_partition_high_watermark @ end() - min_over_time(logbroker_partition_high_watermark[5m] @ end()))
+                - on (job, instance, topic) group_right () logbroker_reader_lag_records
+                and logbroker_reader_partitions == max_over_time(logbroker_reader_partitions[15m] @ end())
+              )[5m:15s] offset 8m)
+        for: 6m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.reader }} repeats the same records of {{ $labels.topic }} on {{ $labels.instance }}'
+          description: Read the consumer's log. Correct the program, or see "Step over a record" in logbroker-operations(7).
+
       # The next three alerts cover checkpoints first, then connected readers.
+      # A slow HTTP reader can be missing between two batches, so its lag is the maximum of 5 minutes.
       # A job may run only daily, so it must be 25 hours behind; a connected reader 5 minutes.
       # A replay raises the lag once. The delay exceeds the 15 minutes for which that looks like growth.
       - alert: LogbrokerReaderFallingBehind
@@ -152,8 +184,9 @@ groups:
                   + logbroker_checkpoint_lag_records offset 25h
                 unless logbroker_checkpoint_lag_records < logbroker_checkpoint_lag_records offset 15m
             or
-              logbroker_partition_reader_lag_records > logbroker_partition_reader_lag_records offset 15m
-                and logbroker_partition_reader_lag_records
+              max_over_time(logbroker_partition_reader_lag_records[5m])
+                  > max_over_time(logbroker_partition_reader_lag_records[5m] offset 15m)
+                and max_over_time(logbroker_partition_reader_lag_records[5m])
                   > logbroker_partition_high_watermark - logbroker_partition_high_watermark offset 5m
           )
         for: 30m
@@ -174,10 +207,12 @@ groups:
                 < logbroker_checkpoint_log_start_offset - min_over_time(logbroker_checkpoint_log_start_offset[1d])
                 and logbroker_checkpoint_lag_records >= logbroker_checkpoint_lag_records offset 5m
             or
-              logbroker_partition_high_watermark - logbroker_partition_reader_lag_records - logbroker_partition_log_start_offset
-                < logbroker_partition_reader_lag_records
+              logbroker_partition_high_watermark - max_over_time(logbroker_partition_reader_lag_records[5m])
+                  - logbroker_partition_log_start_offset
+                < max_over_time(logbroker_partition_reader_lag_records[5m])
                 < logbroker_partition_log_start_offset - min_over_time(logbroker_partition_log_start_offset[1d])
-                and logbroker_partition_reader_lag_records >= logbroker_partition_reader_lag_records offset 5m
+                and max_over_time(logbroker_partition_reader_lag_records[5m])
+                  >= max_over_time(logbroker_partition_reader_lag_records[5m] offset 5m)
           )
         for: 10m
         labels:

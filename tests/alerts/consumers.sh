@@ -70,7 +70,8 @@ kill_process() {
 # print_rules NAME TOPIC: the manual's group for this consumer, with a sixth of each duration.
 print_rules() {
 	print_manual_rules mailer |
-	    sed -E "1d; s/mailer/$1/; s/Mailer/${1/-/_}_/; s/orders/$2/; s/for: ([0-9]+)m/for: \10s/; s|_seconds < [0-9]+|& / 6|"
+	    sed -E "1d; s/mailer/$1/; s/Mailer/${1/-/_}_/; s/orders/$2/; s/for: ([0-9]+)m/for: \10s/; s|_seconds < [0-9]+|& / 6|" |
+	    sed -E 's/\[([0-9]+)m]/[\10s]/'
 }
 
 start_prometheus() {
@@ -189,7 +190,6 @@ expect_rows() {
 	for library in "${libraries[@]}"; do
 		await_slowly has_row "$library-halved" 0,2 0 $batch
 		await_slowly has_row "$library-quick" 0,1,2,3 0 $batch
-		has_row "$library-hung" 0,1,2,3 $((2 * batch)) infinite
 		has_row_soon "$library-slow"
 	done
 	await_slowly has_row java-quick 0,1,2,3 0 $batch
@@ -213,6 +213,10 @@ only_faulty_consumers_raise_alerts_and_these_stay_on() {
 	start_consumers
 	cause_faults
 	start_prometheus
+	# The row of a hung consumer goes a minute after its connection, so check it first.
+	for library in "${libraries[@]}"; do
+		await_slowly has_row "$library-hung" 0,1,2,3 $((2 * batch)) infinite
+	done
 	for library in "${libraries[@]}"; do
 		expect_counted_once "$library-slow"
 	done

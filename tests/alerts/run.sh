@@ -40,6 +40,11 @@ pages() { print_case critical "$@"; }
 warns() { print_case warning "$@"; }
 quiet() { print_case none "$@"; }
 
+# repeat COUNT VALUES
+repeat() {
+	seq "$1" | sed "s/.*/$2/" | paste -sd ' '
+}
+
 # every VALUE EVALUATION: sends the following cases to a file with these intervals, in minutes.
 every() {
 	step=$1
@@ -100,7 +105,8 @@ broker_and_tool_write_valid_metrics() {
 	logsupervisor -f broker.ini 2>broker.err &
 	broker=$!
 	await grep -qs '^gateway:' broker.err
-	await curl -fs --noproxy '*' "http://$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)/topics/t/records?reader=a"
+	await curl -fs --noproxy '*' -H 'Connection: close' \
+	    "http://$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)/topics/t/records{?reader=a,}"
 	curl -fsS --noproxy '*' --unix-socket control.sock -X POST 'http://localhost/backup?copied_bytes=1&total_bytes=2'
 	curl -fsS --noproxy '*' -o "$metrics" "http://$(sed -n 's/^ready:.* http=\([^ ]*\).*/\1/p' broker.err)/metrics"
 	local address name=$'a "b"\n\\\xff'
@@ -115,8 +121,9 @@ broker_and_tool_write_valid_metrics() {
 
 # expect_mailer PARTITIONS IDLE LAG [ALERT START END]...: the first three have a value for each minute, as in cases.sh.
 # In 20 minutes, only these alerts fire, each as one series and at every evaluation from minute START until minute END.
+# Another consumer, and the mailer of another broker, stay healthy.
 expect_mailer() {
-	local topic='instance="a",topic="orders"' counts='' starts='' labels
+	local topic='instance="127.0.0.1:9093",topic="orders"' counts='' starts='' labels
 	print_manual_rules mailer >manual.yml
 	cat >mailer.yml <<-END
 	rule_files: [manual.yml]
@@ -127,6 +134,8 @@ expect_mailer() {
 	  - {series: 'logbroker_partition_failed{$topic,partition="0"}', values: 0x20}
 	  - {series: 'logbroker_partition_failed{$topic,partition="1"}', values: 0x20}
 	  - {series: 'logbroker_partition_failed{instance="b",topic="orders",partition="0"}', values: 0x20}
+	  - {series: 'logbroker_reader_partitions{instance="b",topic="orders",reader="mailer"}', values: 1x20}
+	  - {series: 'logbroker_reader_idle_seconds{instance="b",topic="orders",reader="mailer"}', values: 0x20}
 	  - {series: 'logbroker_reader_partitions{$topic,reader="other"}', values: 2x20}
 	  - {series: 'logbroker_reader_idle_seconds{$topic,reader="other"}', values: 0x20}
 	  - {series: 'logbroker_reader_partitions{$topic,reader="mailer"}', values: $1}
@@ -157,7 +166,11 @@ the_alert_for_a_hung_share_has_no_gap() {
 }
 
 a_late_consumer_that_dies_always_has_an_alert() {
-	expect_mailer '2x7 stale' '0x7 stale' '9000x7 stale' Late 5 13 HungOrAbsent 11 20
+	expect_mailer '2x15 stale' '0x15 stale' '9000x15 stale' Late 5 20 HungOrAbsent 19 20
+}
+
+a_late_consumer_is_reported_although_its_row_comes_and_goes() {
+	expect_mailer "$(repeat 10 '2 stale')" "$(repeat 10 '30 stale')" "$(repeat 10 '20000 stale')" Late 5 20
 }
 
 a_consumer_that_never_ran_is_absent() {
@@ -169,17 +182,23 @@ a_restart_or_a_long_linger_raises_no_alert() {
 	expect_mailer 2x20 '0+60x4 0+60x4 0+60x4 0+60x4' 100x20
 }
 
-# The cron job publishes nothing for twenty minutes, as if the consumer had never run.
+# The cron job publishes nothing for twenty minutes, as if the consumer had never run. Two other jobs have reports.
 the_manuals_rules_notice_a_missing_report() {
+	local lag=logbroker_checkpoint_lag_seconds
 	print_manual_rules jobs >manual.yml
 	cat >missing.yml <<-END
 	rule_files: [manual.yml]
 	tests:
 	- interval: 1m
-	  input_series: [{series: 'logbroker_checkpoint_lag_seconds{topic="events"}', values: _x20 0x20}]
+	  input_series:
+	  - {series: '$lag{topic="events",instance="localhost:9100",checkpoint="/srv/job/pos"}', values: _x20 0x20}
+	  - {series: '$lag{topic="events",instance="localhost:9100",checkpoint="other"}', values: 0x40}
+	  - {series: '$lag{topic="events",instance="b",checkpoint="/srv/job/pos"}', values: 0x40}
 	  alert_rule_test:
 	  - {alertname: EventsJobUnknown, eval_time: 5m}
-	  - {alertname: EventsJobUnknown, eval_time: 15m, exp_alerts: [exp_labels: {topic: events, severity: warning}]}
+	  - alertname: EventsJobUnknown
+	    eval_time: 15m
+	    exp_alerts: [exp_labels: {topic: events, instance: "localhost:9100", checkpoint: /srv/job/pos, severity: warning}]
 	  - {alertname: EventsJobUnknown, eval_time: 35m}
 	END
 	promtool test rules missing.yml
@@ -285,6 +304,7 @@ check dashboard_queries_parse
 check broker_and_tool_write_valid_metrics
 check the_alert_for_a_hung_share_has_no_gap
 check a_late_consumer_that_dies_always_has_an_alert
+check a_late_consumer_is_reported_although_its_row_comes_and_goes
 check a_consumer_that_never_ran_is_absent
 check a_restart_or_a_long_linger_raises_no_alert
 check the_manuals_rules_notice_a_missing_report
