@@ -177,6 +177,19 @@ journals_survive_another_version() {
 	logbroker verify data
 }
 
+the_release_serves_a_log_with_a_dropped_record() {
+	local topics='t = 1' supervisor=$release/logsupervisor
+	start_broker
+	seq -f %092g 0 9 | logbroker produce t
+	stop_broker
+	printf x | dd of=data/t-0/00000000000000000000.log bs=1 seek=350 conv=notrunc status=none
+	has_status 6 logbroker repair --drop-damaged --apply data >repair.err 2>&1
+	"$release/logbroker" verify data >verify.err
+	start_broker
+	logbroker consume --from 4 t/0 | cmp - <(seq -f %092g 4 9)
+	stop_broker
+}
+
 # backups_and_times_work_across TOOL_DIRECTORY BROKER_DIRECTORY: the two tools take turns with one backup.
 backups_and_times_work_across() {
 	local programs round=0
@@ -544,6 +557,7 @@ check_release() {
 		check an_ndjson_line_with_two_arrays_stays_a_record
 	fi
 	check small_appends_reach_a_distant_broker
+	[ "$1" != "$newest" ] || check the_release_serves_a_log_with_a_dropped_record
 	if [ "$1" = "$newest" ] || [ "$3" = 1.5.0 ]; then # 1.5.0 is the last release without PRODUCE version 3
 		check small_appends_work_under_a_supervisor "$build" "$release" "$release"
 		check small_appends_work_under_a_supervisor "$release" "$release" "$build"

@@ -6,6 +6,7 @@
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
+[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
 # shellcheck source=tests/kit/skip.sh
@@ -21,6 +22,28 @@ append() {
 append_nested() {
 	# shellcheck disable=SC2046 # one argument for each record
 	printf '%075d\0\0\0\x09\xe3\x06\x92\x83123456789\n' $(seq "$1" "$2") | logbroker produce -a forced t
+}
+
+has_journal() {
+	seq 100 | logbroker produce -a forced --batch-records 1 u
+	compgen -G 'data/*.journal' >/dev/null
+}
+
+# Fails if the worker has emptied its journal before the kill.
+crash_with_journal() {
+	local topics=$'u = 1\n'$topics LOGBROKER_TEST_WORKERS=1
+	rm -r data
+	cp -a stopped data
+	start_broker
+	await has_journal
+	append 519 519 # the first flush of a log bypasses the journal
+	append 520 549
+	kill_broker
+	cp -a ./*400.index data/t-0
+	rm -rf cut data/u-0
+	cp -a data cut
+	truncate -s 12000 cut/t-0/*400.log
+	[[ $(logbroker verify cut) == *'520 to 549 must be restored'* ]]
 }
 
 # copy_log file|mapped|nested|killed: the killed log has its recovery point at 500, and the offsets from 520 in a journal.
@@ -42,12 +65,10 @@ copy_log() {
 		stop_broker
 		cp -a data/t-0/*400.index .
 		start_broker
-		append 500 519
+		append 500 518
 		stop_broker
-		start_broker
-		append 520 549
-		kill_broker
-		mv ./*400.index data/t-0 ;;
+		cp -a data stopped
+		await crash_with_journal ;;
 	*)
 		append 0 549
 		stop_broker ;;
@@ -141,6 +162,12 @@ run_broker() {
 	stop_broker
 }
 
+# A start cuts at damage after the recovery point, until the drop has moved that point.
+is_unprotected() {
+	local index=t-0/00000000000000000400.index
+	[[ ! -e data/$index && ! -e damaged/$index ]] || { [ "$1" = killed ] && cmp -s {data,damaged}/$index; }
+}
+
 # an_interrupted_drop_is_finished FAULT BETWEEN CALLS LOG DAMAGE RANGES: at each of these system calls.
 an_interrupted_drop_is_finished() {
 	local call when faults=0
@@ -155,7 +182,7 @@ an_interrupted_drop_is_finished() {
 			{ ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0 strace -o trace -e "trace=$call" \
 			    -e "inject=$call:$1:when=$when" "${drop[@]}" || :; } >first.err 2>&1
 			grep -qE 'INJECTED|killed by' trace || break
-			"$2" "$6"
+			is_unprotected "$4" || "$2" "$6"
 			"${drop[@]}" >second.err 2>&1 || [ $? -eq 6 ]
 			log_holds "$6"
 		done
@@ -193,10 +220,11 @@ the_result_is_served_and_backed_up() {
 	has_status 6 "${drop[@]}" >apply.err 2>&1
 	(cd data/t-0 && logbroker verify .) >verify.err
 	start_broker
-	has_status 3 logbroker consume --from 399 t/0 2>consume.err
+	logbroker follow --from 399 t/0 2>follow.err &
 	for output in apply verify broker; do
 		await grep -q ' 399.*logbroker seek --checkpoint PATH t/0 --to 401$' $output.err
 	done
+	kill $! 2>/dev/null || :
 	has_status 8 logbroker backup old >backup.err 2>&1
 	logbroker backup new >backup.err
 	stop_broker
@@ -254,6 +282,22 @@ a_stray_file_is_not_overwritten() {
 	is_refused 6 'move that file elsewhere'
 }
 
+a_read_error_drops_nothing() {
+	copy_log file
+	drop=(strace -o trace -P "$(realpath data/t-0/*200.log)" -e inject=pread64:error=EIO:when=1+ "${drop[@]}")
+	ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0 is_refused 6 'cannot drop the damage: I'
+}
+
+a_good_copy_undoes_the_drop() {
+	copy_log file
+	spoil 213
+	has_status 6 "${drop[@]}" >apply.err 2>&1
+	cp -a "$scratch"/file/t-0/*200.log data/t-0
+	rm data/t-0/{manifest,*214.log}
+	logbroker repair --apply data >repair.err
+	log_holds 0-549
+}
+
 writes='pwrite64 /^rename ftruncate unlinkat fsync fdatasync'
 campaign=${1:-}
 
@@ -262,8 +306,6 @@ row() {
 	[ "$campaign" = all ] || return 0
 	check an_interrupted_drop_is_finished signal=KILL run_nothing "$writes" "$@"
 	check an_interrupted_drop_is_finished error=ENOSPC run_nothing 'pwrite64 /^rename' "$@"
-	# Without a recovery point after the damage, these two cut the log even if no drop has begun.
-	[[ $1 != killed && $2 != 'unindex; zero 4'* && $2 != *'zero 544'* ]] || return 0
 	check an_interrupted_drop_is_finished signal=KILL run_repair '/^rename ftruncate' "$@"
 	check an_interrupted_drop_is_finished signal=KILL run_broker '/^rename ftruncate' "$@"
 }
@@ -271,6 +313,7 @@ row() {
 row file 'spoil 0 199 200 549' '1-198 201-548' 'offset 199.*--to 201'
 row file 'spoil 213 214 220 400' '0-212 215-219 221-399 401-549'
 row file 'set_length 213 192; set_length 549 1' '0-212 214-548'
+row file 'set_length 213 192; spoil 213; zero 230' '0-212 236-549' 'good records'
 row file 'zero 410' '0-409 416-549'
 row file 'zero 210 300' '0-209 216-299 306-549'
 row file 'zero 205 220' '0-204 226-549' 'include 9 good records'
@@ -278,8 +321,8 @@ row file 'spoil 413; zero 544' '0-412 414-543'
 row file 'head -c 20000 /dev/zero | overwrite 200 0' '0-199 400-549'
 row file 'head -c 500 /dev/zero | overwrite 395 0' '0-394 400-549'
 row file 'spoil 213; truncate -s 15000 data/t-0/*200.log' '0-212 214-349 400-549'
-row file 'unindex; set_length 213 20; spoil 300' '0-212 214-299 301-549'
-row file 'unindex; zero 210 300' '0-209 306-549' 'include 84 good records'
+row file 'rm data/t-0/*200.index; set_length 213 20; spoil 300' '0-212 214-299 301-549'
+row file 'rm data/t-0/*200.index; zero 210 300' '0-209 306-549' 'include 84 good records'
 row file 'unindex; zero 410' '0-409 416-549'
 row file 'unindex; rm data/t-0/{manifest,*200.log}; zero 10' '0-9 400-549' 'include 184 good records'
 row file 'truncate -s 40 data/t-0/*200.index; spoil 213' '0-212 214-549' 'lose their times'
@@ -288,23 +331,23 @@ row nested 'spoil 13; set_length 213 75; set_length 413 0' '0-12 14-212 214-412 
 row nested 'zero 210' '0-209 241-549' 'good records'
 row killed 'spoil 413 510' '0-412 414-509 511-549'
 row killed 'rm -f data/*journal*; spoil 413; zero 510' '0-412 414-509' 'include 34 good records.*from 510 are reused'
-# After a stall, the broker may have emptied its journal.
-if grep -qs 0000549 "$scratch"/killed/*journal*; then
-	row killed 'zero 505' '0-504 511-549'
-	row killed 'spoil 413; truncate -s 12050 data/t-0/*400.log' '0-412 414-549'
-fi
+row killed 'zero 505' '0-504 511-549'
+row killed 'spoil 413; truncate -s 12050 data/t-0/*400.log' '0-412 414-549'
 check good_records_keep_their_offsets file 'spoil {200..338..2}' "0-199 $(seq 201 2 337 | sed 's/.*/&-&/' | xargs) 339-549"
 check the_result_is_served_and_backed_up
 check parts_keep_their_times_owner_and_mode
 check a_log_without_checksums_is_refused
+check a_good_copy_undoes_the_drop
 check a_stray_file_is_not_overwritten
 if strace -o /dev/null true 2>/dev/null; then
 	check each_change_is_flushed_before_the_next
+	check a_read_error_drops_nothing
 	check a_full_disk_leaves_no_copies
 	check an_interrupted_drop_is_finished signal=KILL run_nothing "$writes" file 'zero 410' '0-409 416-549'
 	check an_interrupted_drop_is_finished signal=KILL run_repair '/^rename' file 'spoil 200 213' '0-199 201-212 214-549'
 	check an_interrupted_drop_is_finished signal=KILL run_broker '/^rename ftruncate' file 'spoil 413' '0-412 414-549'
 else
-	skip 'strace cannot run' each_change_is_flushed_before_the_next a_full_disk_leaves_no_copies an_interrupted_drop_is_finished
+	skip 'strace cannot run' each_change_is_flushed_before_the_next a_read_error_drops_nothing a_full_disk_leaves_no_copies \
+	    an_interrupted_drop_is_finished
 fi
 finish

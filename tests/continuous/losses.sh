@@ -28,6 +28,24 @@ records_after_a_gap_keep_their_offsets() {
 	logbroker consume --from 20 t/0 | cmp - <(seq -f %092g 21 25)
 }
 
+a_log_with_dropped_records_is_backed_up() {
+	start_broker
+	put 1 25
+	back_up
+	stop_broker
+	flip $first_segment 350
+	flip data/t-0/*20.log 450
+	exits 6 repair --drop-damaged --apply data
+	start_broker
+	launch_writer
+	await_folder 2
+	stop_writer
+	restore 0
+	grep -q '^t/0: start 0, end 25, 2300 bytes' out
+	serve_restored
+	logbroker consume --from 4 -n 20 t/0 | cmp - <(seq -f %092g 5 24)
+}
+
 a_folder_from_before_a_repair_stays_after_a_restart() {
 	local number
 	back_up_around_a_repair
@@ -207,6 +225,7 @@ check a_new_folder_that_has_lost_a_piece_gets_no_point
 check a_time_in_a_missing_piece_gives_a_warning
 check a_broken_folder_stays_if_its_successor_lacks_a_log
 check records_after_a_gap_keep_their_offsets
+check a_log_with_dropped_records_is_backed_up
 check a_folder_from_before_a_repair_stays_after_a_restart
 check a_running_writer_follows_removed_position_files
 check no_folder_expires_beside_another_writer

@@ -411,6 +411,7 @@ part_long() {
 	run campaigns env LOGBROKER_TEST_SCALE="${scale:-5}" $blackbox/test_campaigns
 	run gateway env LOGBROKER_TEST_SCALE="${scale:-12}" build/gcc/tests/gateway/test_load
 	run range env LOGBROKER_TEST_FILE_MB=5000 CK_RUN_CASE=size build/gcc/tests/gateway/test_range
+	run drops env LOGBROKER_BUILD="$PWD/build/gcc" tests/blackbox/drop_damaged.sh all
 	announce handover
 	wait $!
 	count handover $? "$logs/handover.log"

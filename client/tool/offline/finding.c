@@ -240,6 +240,8 @@ static const char restore_or_accept[] =
 static const char move_away[] = "the broker ignores it; move it elsewhere";
 static const char keep_aside[] = "the broker ignores it; move it elsewhere, where logbroker dump can salvage its records";
 
+#define BEFORE_START "after a power cut, the next start repairs this: it cuts the log here and saves the rest in a .cut file; " \
+	"otherwise restore the file from a copy before that start"
 #define SEE_UNDO "see \"Undo an accepted loss\" in logbroker-operations(7)"
 
 static const struct {
@@ -358,6 +360,8 @@ finding_text(const struct finding *finding, char *to)
 const char *
 finding_remedy(const struct finding *finding)
 {
+	bool can_drop = !finding->plain && finding->kind != FINDING_UNREADABLE;
+
 	if (finding->kind == FINDING_CANNOT_OPEN && finding->error != EACCES && finding->error != EPERM)
 		return "";
 	if (finding->in_backup && finding->kind != FINDING_CANNOT_OPEN)
@@ -367,11 +371,10 @@ finding_remedy(const struct finding *finding)
 	if (finding->shortened || kinds[finding->kind].remedy == restore_or_accept)
 		return finding->repairing ? "only a backup can bring these records back" : restore_or_accept;
 	if (finding->last && kinds[finding->kind].remedy == restore)
-		return "after a power cut, the next start repairs this: it cuts the log here and saves the rest in a .cut file; "
-		    "otherwise restore the file from a copy before that start";
-	if (kinds[finding->kind].remedy == restore && (finding->plain || finding->kind == FINDING_UNREADABLE))
+		return can_drop ? BEFORE_START ", or run logbroker repair --drop-damaged" : BEFORE_START;
+	if (kinds[finding->kind].remedy == restore && !can_drop)
 		return restore_only;
-	if (finding->kind == FINDING_SURPLUS && !finding->plain)
+	if (finding->kind == FINDING_SURPLUS && can_drop)
 		return "restore the file from a copy, or stop the broker and run logbroker repair --drop-damaged";
 	return kinds[finding->kind].remedy;
 }

@@ -7,6 +7,7 @@
 #include "common/array.h"
 #include "worker/storage/file.h"
 #include "worker/storage/index_layout.h"
+#include "worker/storage/scan.h"
 
 enum { UNKNOWN = -1, SMALLEST_BYTES = RECORD_HEADER_MAX_BYTES + 1 };
 
@@ -15,6 +16,7 @@ struct stretch {
 	int64_t position, bytes;
 	int64_t offset, records;	/* each may be UNKNOWN */
 	bool good;
+	bool doubtful;			/* one record by its length, but that length may span several */
 };
 
 /* The bytes from one anchor to the next. After the last anchor, the offset of `end` is UNKNOWN. */
@@ -165,7 +167,7 @@ correct_damage(struct walk *walk, struct walk_step *step)
 	size = n == -1 ? 0 : measure_by_sum(bytes, (size_t)n);
 	free(bytes);
 	if (size > 0) {
-		step->single = true;
+		step->single = step->length_only = true;
 		step->bytes = (int64_t)size;
 		walk->position = step->position + step->bytes;
 	}
@@ -175,7 +177,7 @@ correct_damage(struct walk *walk, struct walk_step *step)
 static int
 add_step(struct interval *in, struct walk *walk, struct walk_step *step)
 {
-	bool good = step->kind == WALK_RECORD;
+	bool good = step->kind == WALK_RECORD, doubtful = false;
 
 	if (good && in->count > 0 && in->items[in->count - 1].good) {
 		in->items[in->count - 1].bytes += step->bytes;
@@ -184,12 +186,15 @@ add_step(struct interval *in, struct walk *walk, struct walk_step *step)
 	}
 	/* A read error may pass, so it drops nothing. */
 	errno = step->error;
-	if (step->error != 0 || (!good && !step->last && correct_damage(walk, step) == -1))
+	if (step->error != 0 || (!good && !walk_is_padding(step) && correct_damage(walk, step) == -1))
+		return -1;
+	if (step->single && !step->length_only &&
+	    scan_holds_record(walk->piece.fd, step->position, step->position + step->bytes, &doubtful) == -1)
 		return -1;
 	if (array_reserve(&in->items, &in->capacity, in->count + 1, sizeof(*in->items)) == -1)
 		return -1;
 	in->items[in->count++] = (struct stretch){ .position = step->position, .bytes = step->bytes, .offset = UNKNOWN,
-		.records = good || step->single ? 1 : UNKNOWN, .good = good };
+		.records = good || step->single ? 1 : UNKNOWN, .good = good, .doubtful = doubtful };
 	return 0;
 }
 
@@ -263,12 +268,26 @@ count_back(struct parts *parts, struct interval *in, struct index_mark lost)
 	return 0;
 }
 
+/* A doubtful record counts as one only if the count then meets the next anchor. */
+static void
+settle_doubts(struct interval *in)
+{
+	int64_t offset = in->begin.offset;
+
+	for (size_t i = 0; i < in->count && in->items[i].records != UNKNOWN; i++)
+		offset += in->items[i].records;
+	for (size_t i = 0; i < in->count && offset != in->end.offset; i++)
+		if (in->items[i].doubtful)
+			in->items[i].records = UNKNOWN;
+}
+
 static int
 number_interval(struct parts *parts, struct interval *in)
 {
 	int64_t offset = in->begin.offset;
 	size_t i = 0;
 
+	settle_doubts(in);
 	for (; i < in->count && in->items[i].records != UNKNOWN; i++) {
 		in->items[i].offset = offset;
 		offset += in->items[i].records;
@@ -277,7 +296,7 @@ number_interval(struct parts *parts, struct interval *in)
 		return 0;
 	if (i < in->count && offset < in->end.offset)
 		return count_back(parts, in, (struct index_mark){ offset, in->items[i].position });
-	/* The count misses the anchor: a damaged length has led to another record by chance. */
+	/* The count misses the anchor, so only the records before the first damage are certain. */
 	forget_offsets(in, 1);
 	errno = EBADMSG;
 	return in->items[0].good && (in->count == 1 || in->begin.offset + in->items[0].records >= in->end.offset) ? -1 : 0;
