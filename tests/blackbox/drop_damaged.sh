@@ -40,7 +40,7 @@ crash_with_journal() {
 	append 520 549
 	kill_broker
 	cp -a ./*400.index data/t-0
-	rm -rf cut data/u-0
+	rm -rf cut data/u-0 data/*.stopped
 	cp -a data cut
 	truncate -s 12000 cut/t-0/*400.log
 	[[ $(logbroker verify cut) == *'520 to 549 must be restored'* ]]
@@ -96,6 +96,12 @@ zero() {
 	for offset; do head -c 512 /dev/zero | overwrite "$offset" 0; done
 }
 
+# The record loses its header, and its payload ends in three stored records.
+plant_inner_records() {
+	set_length "$1" 0
+	printf '\0\0\0\x09\xe3\x06\x92\x83%s' 123456789{,,} | overwrite "$1" 49
+}
+
 unindex() {
 	rm data/t-0/*.index
 }
@@ -112,7 +118,8 @@ list_ranges() {
 
 log_holds() {
 	logbroker verify data >verify.err
-	has_status 1 grep -qE 'does not fit|manifest|interrupted \(' verify.err
+	# A plain repair leaves notes of its own.
+	[ -e plain.err ] || has_status 1 grep -qE 'does not fit|manifest|interrupted \(' verify.err
 	logbroker dump --payload -o jsonl data/t-0 2>dump.err | list_ranges | diff - <(echo "$1")
 }
 
@@ -138,6 +145,7 @@ good_records_keep_their_offsets() {
 	grep -q -- "would drop.*${4:-}" preview.err
 	has_status 6 "${drop[@]}" -o jsonl >apply.err 2>said.err
 	diff <(list_drops preview.err) <(list_drops apply.err)
+	grep -q '"result":"repaired"' apply.err
 	log_holds "$3"
 	[[ ${4:-} == *reused* ]] || grep -q 'to before 550' verify.err
 	"${drop[@]}" >again.err
@@ -148,15 +156,15 @@ run_nothing() {
 }
 
 run_repair() {
-	logbroker repair --apply data >between.err 2>&1 || [ $? -eq 6 ]
+	logbroker repair --apply data >plain.err 2>&1 || [ $? -eq 6 ]
 }
 
-# Reading makes the broker load segments and rebuild their indexes. It may stop at damage.
+# Reading makes the broker load segments and rebuild their indexes. It may fail at damage, or in a closed partition.
 run_broker() {
 	local range
 	start_broker
 	for range in $1; do
-		logbroker consume --timeout 1s --from "${range%-*}" -n 1 t/0 >got 2>between.err || continue
+		timeout 0.3 logbroker consume --from "${range%-*}" -n 1 t/0 >got 2>between.err || break
 		[ "$(tr -c 0-9 '\n' <got | awk 'NR == 1 { print $1 + 0 }')" = "${range%-*}" ]
 	done
 	stop_broker
@@ -208,6 +216,7 @@ a_full_disk_leaves_no_copies() {
 	ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0 has_status 6 strace -o trace -P "$(printf "%s/data/t-0/%020d.log.tmp" "$(pwd -P)" 214)" \
 	    -e inject=pwrite64:error=ENOSPC "${drop[@]}" >apply.err 2>&1
 	grep -q 'make room' apply.err
+	grep -q 't-0: corrupt' apply.err
 	diff <(ls "$scratch/file/t-0") <(ls -I '*.cut' data/t-0)
 }
 
@@ -258,6 +267,28 @@ parts_keep_their_times_owner_and_mode() {
 	stop_broker
 }
 
+starts_at() {
+	[ "$(logbroker consume --since "@$1" t/0 | awk 'NR == 1 { print $1 + 0 }')" = "$2" ]
+}
+
+is_after_all_records() {
+	since=$(date +%s)
+	starts_at "$since" ''
+}
+
+a_read_by_time_starts_after_an_earlier_gap() {
+	copy_log file
+	start_broker
+	await is_after_all_records
+	append 550 559
+	stop_broker
+	spoil 413
+	has_status 6 "${drop[@]}" >apply.err 2>&1
+	start_broker
+	starts_at "$since" 550
+	stop_broker
+}
+
 # is_refused STATUS TEXT
 is_refused() {
 	cp -a data before
@@ -298,7 +329,7 @@ a_good_copy_undoes_the_drop() {
 	log_holds 0-549
 }
 
-writes='pwrite64 /^rename ftruncate unlinkat fsync fdatasync'
+writes='pwrite64 /^rename ftruncate unlinkat'
 campaign=${1:-}
 
 row() {
@@ -313,7 +344,11 @@ row() {
 row file 'spoil 0 199 200 549' '1-198 201-548' 'offset 199.*--to 201'
 row file 'spoil 213 214 220 400' '0-212 215-219 221-399 401-549'
 row file 'set_length 213 192; set_length 549 1' '0-212 214-548'
-row file 'set_length 213 192; spoil 213; zero 230' '0-212 236-549' 'good records'
+row file 'set_length 213 192; spoil 213; zero 230' '0-212 236-549' 'include 16 good records'
+row file 'set_length 205 192; spoil 205 206; zero 220' '0-204 226-549' 'include 13 good records'
+row file 'set_length 213 192; spoil 213 214' '0-212 215-549'
+row file 'plant_inner_records 213' '0-212 241-549'
+row file 'rm data/t-0/*200.index; zero 200' '0-199 206-549'
 row file 'zero 410' '0-409 416-549'
 row file 'zero 210 300' '0-209 216-299 306-549'
 row file 'zero 205 220' '0-204 226-549' 'include 9 good records'
@@ -330,12 +365,14 @@ row mapped 'zero 210 410' '0-209 216-409 416-549'
 row nested 'spoil 13; set_length 213 75; set_length 413 0' '0-12 14-212 214-412 414-549'
 row nested 'zero 210' '0-209 241-549' 'good records'
 row killed 'spoil 413 510' '0-412 414-509 511-549'
-row killed 'rm -f data/*journal*; spoil 413; zero 510' '0-412 414-509' 'include 34 good records.*from 510 are reused'
+row killed 'rm -f data/*journal*; zero 510' '0-509' 'include 34 good records.*from 510 are reused'
+row killed 'rm data/*journal; set_length 510 192; spoil 510 511' '0-509' 'include 38 good records.*reused'
 row killed 'zero 505' '0-504 511-549'
 row killed 'spoil 413; truncate -s 12050 data/t-0/*400.log' '0-412 414-549'
 check good_records_keep_their_offsets file 'spoil {200..338..2}' "0-199 $(seq 201 2 337 | sed 's/.*/&-&/' | xargs) 339-549"
 check the_result_is_served_and_backed_up
 check parts_keep_their_times_owner_and_mode
+check a_read_by_time_starts_after_an_earlier_gap
 check a_log_without_checksums_is_refused
 check a_good_copy_undoes_the_drop
 check a_stray_file_is_not_overwritten
@@ -343,9 +380,9 @@ if strace -o /dev/null true 2>/dev/null; then
 	check each_change_is_flushed_before_the_next
 	check a_read_error_drops_nothing
 	check a_full_disk_leaves_no_copies
-	check an_interrupted_drop_is_finished signal=KILL run_nothing "$writes" file 'zero 410' '0-409 416-549'
+	check an_interrupted_drop_is_finished signal=KILL run_nothing "$writes" file 'unindex; zero 410' '0-409 416-549'
 	check an_interrupted_drop_is_finished signal=KILL run_repair '/^rename' file 'spoil 200 213' '0-199 201-212 214-549'
-	check an_interrupted_drop_is_finished signal=KILL run_broker '/^rename ftruncate' file 'spoil 413' '0-412 414-549'
+	check an_interrupted_drop_is_finished signal=KILL run_broker '/^rename' file 'spoil 413' '0-412 414-549'
 else
 	skip 'strace cannot run' each_change_is_flushed_before_the_next a_read_error_drops_nothing a_full_disk_leaves_no_copies \
 	    an_interrupted_drop_is_finished

@@ -614,7 +614,7 @@ START_TEST(repair_cuts_a_torn_end_and_copies_it_aside)
 	torn.length = 14;
 	memmove(torn.data, torn.data + 32, 14);
 	expect_file("t-0/00000000000000000006.cut", &torn);
-	expect_output("repair --apply $/t-0", 0, "note: $/t-0/00000000000000000006.cut: 14 bytes that were once cut off a log's end; "
+	expect_output("repair --apply $/t-0", 0, "note: $/t-0/00000000000000000006.cut: 14 bytes that were once cut from the log; "
 	    "logbroker dump shows them; they are yours to delete\n"
 	    "$/t-0: ok: 3 segments, 8 records, 128 bytes, offsets 0 to before 8, crc32c\n");
 	wire_bytes_free(&torn);

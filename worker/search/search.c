@@ -36,8 +36,12 @@ search_begin(const struct partition *p, int64_t time_ms)
 	}
 	search->time_ms = time_ms;
 	search->sealed_count = p->sealed_count;
-	for (size_t i = 0; i < p->sealed_count; i++)
+	for (size_t i = 0; i < p->sealed_count; i++) {
 		search->extents[i] = snapshot_get_extent(p, &p->sealed[i]);
+		/* A gap has no times. As undated records, it would draw the lower bound back, and the reader would wait there. */
+		if (p->sealed[i].gap_base != 0)
+			search->extents[i].end = p->sealed[i].gap_base;
+	}
 	search->extents[p->sealed_count] = search->log.active;
 	search->bounds = (struct search_bounds){ .lower = search->log.log_end, .upper = search->extents[0].base };
 	return search;
@@ -179,8 +183,12 @@ visit_sealed(struct search *search, struct snapshot_extent *extent)
 void
 search_run(struct search *search)
 {
-	for (size_t i = 0; i < search->sealed_count; i++)
+	for (size_t i = 0; i < search->sealed_count; i++) {
 		visit_sealed(search, &search->extents[i]);
+		/* The upper bound includes a gap after the segment. */
+		if (search->bounds.upper == search->extents[i].end)
+			search->bounds.upper = search->extents[i + 1].base;
+	}
 	visit_index(search, &search->extents[search->sealed_count]);
 	visit_marks(search, &search->log.unstored, search->log.log_end);
 }

@@ -50,10 +50,10 @@ is_suspect(const struct drop *d, const struct finding *finding, int64_t base)
 	case FINDING_UNREADABLE:
 	case FINDING_SURPLUS:
 	case FINDING_LOST:
+	case FINDING_HOLE:
 	case FINDING_WRONG_INDEX:	/* the only trace of an interrupted split, if the damage is zeros at the end */
 		return true;
-	case FINDING_TORN:
-	case FINDING_HOLE:		/* a clean stop leaves neither */
+	case FINDING_TORN:		/* a clean stop leaves no torn write */
 		return d->stopped->base == base && finding->position < d->stopped->position;
 	default:
 		return false;
@@ -65,8 +65,10 @@ note_finding(void *with, const struct finding *finding)
 {
 	struct drop *d = with;
 	int64_t base = segment_parse_base(finding->name);
+	struct finding shown = *finding;
 
-	d->found(d->found_with, finding);
+	shown.dropping = true;
+	d->found(d->found_with, &shown);
 	if (!is_suspect(d, finding, base) || (d->suspect_count > 0 && d->suspects[d->suspect_count - 1] == base))
 		return;
 	/* The start deals with a wrong index of the active segment. */
@@ -290,15 +292,24 @@ ignore_finding(void *with, const struct finding *finding)
 	(void)finding;
 }
 
-/* An interrupted split looks like an overlap, which would keep repair from accepting other losses. */
-static void
-update_misplaced(struct examine *e)
+void
+drop_check_result(struct examine *e)
 {
 	struct examine again = *e;
 
+	if (e->repaired || e->findings[FINDING_CORRUPTION] == 0 || e->findings[FINDING_FAILURE] > 0)
+		return;
 	again.found = ignore_finding;
-	if (e->misplaced && examine_log(&again) == 0)
-		e->misplaced = again.misplaced;
+	again.journaled.lost_end = 0;
+	if (examine_log(&again) == -1)
+		return;
+	e->repaired = again.findings[FINDING_CORRUPTION] + again.findings[FINDING_FAILURE] == 0;
+	e->misplaced = again.misplaced;
+	e->segments = again.segments;
+	e->records = again.records;
+	e->bytes = again.bytes;
+	e->first = again.first;
+	e->end = again.end;
 }
 
 static void
@@ -314,7 +325,9 @@ drop_in_suspects(struct drop *d)
 	}
 	if (d->removal_count > 0 && d->e->repairing) {
 		tool_say("%s: damaged records were dropped; keep any backup of this log, and back up to a new directory", d->path);
-		update_misplaced(d->e);
+		/* An interrupted split looks like an overlap, which would keep repair from accepting other losses. */
+		if (d->e->misplaced)
+			drop_check_result(d->e);
 	}
 }
 

@@ -11,4 +11,7 @@
  */
 int drop_damaged(struct examine *e, const char *path, const struct stop_state *stopped);
 
+/* Silently examines a corrupt log again after changes. Updates the results in `e`, except for the numbers of findings. */
+void drop_check_result(struct examine *e);
+
 #endif

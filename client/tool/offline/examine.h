@@ -40,6 +40,7 @@ struct examine {
 	int64_t first, end;		/* offsets of the first record and behind the last one; -1 = nobody can say */
 	int64_t findings[FINDING_CORRUPTION + 1];	/* how many, by weight */
 	bool misplaced;			/* a file with a wrong name may hold records that seem lost */
+	bool repaired;			/* --drop-damaged has left none of the corruption that was found */
 	struct look last;		/* of the log's last segment; base -1: not looked at */
 };
 

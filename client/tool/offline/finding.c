@@ -190,7 +190,7 @@ say_foreign(const struct finding *f, char *to)
 static void
 say_cut_copy(const struct finding *f, char *to)
 {
-	say(to, "%" PRId64 " bytes that were once cut off a log's end", f->bytes);
+	say(to, "%" PRId64 " bytes that were once cut from the log", f->bytes);
 }
 
 static void
@@ -368,6 +368,10 @@ finding_remedy(const struct finding *finding)
 		return "this is a backup; to test it, run logbroker restore and verify the result";
 	if (finding->kind == FINDING_FOREIGN && strstr(finding->name, ".log") != NULL)	/* may be a renamed segment */
 		return keep_aside;
+	if (finding->dropping && (finding->kind == FINDING_HOLE || finding->kind == FINDING_SURPLUS))
+		return "";
+	if (finding->dropping && can_drop && kinds[finding->kind].remedy == restore)
+		return "only a backup can bring these records back";
 	if (finding->shortened || kinds[finding->kind].remedy == restore_or_accept)
 		return finding->repairing ? "only a backup can bring these records back" : restore_or_accept;
 	if (finding->last && kinds[finding->kind].remedy == restore)

@@ -68,6 +68,7 @@ struct finding {
 	int64_t unnumbered;	/* good records in a dropped range */
 	int64_t earliest_ms, latest_ms;	/* when the dropped records were appended; 0 = unknown */
 	bool loses_times;	/* a drop replaces an unusable index */
+	bool dropping;		/* the caller is repair --drop-damaged */
 	bool plain;		/* the log has no checksums */
 	enum record_verdict verdict;
 	bool length_only;	/* the payload of the record is good */

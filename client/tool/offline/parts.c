@@ -16,7 +16,8 @@ struct stretch {
 	int64_t position, bytes;
 	int64_t offset, records;	/* each may be UNKNOWN */
 	bool good;
-	bool doubtful;			/* one record by its length, but that length may span several */
+	bool by_length;			/* damage that is one record only if its length is right */
+	bool spans_records;		/* that length leads over what looks like other records */
 };
 
 /* The bytes from one anchor to the next. After the last anchor, the offset of `end` is UNKNOWN. */
@@ -156,28 +157,51 @@ measure_by_sum(const uint8_t *p, size_t size)
 	return 0;
 }
 
+/* Returns true if a length in the record's payload leads exactly to its end. */
+static bool
+has_inner_record(const uint8_t *record, int64_t size, bool must_be_good)
+{
+	size_t bytes;
+
+	for (int64_t left = size - RECORD_HEADER_MAX_BYTES; left >= SMALLEST_BYTES; left--) {
+		const uint8_t *p = record + size - left;
+
+		if (bytes_get_u32(p) == left - RECORD_HEADER_MAX_BYTES &&
+		    (!must_be_good || record_check(RECORD_CRC32C, p, (size_t)left, &bytes) == RECORD_VALID))
+			return true;
+	}
+	return false;
+}
+
 /* After a damaged length, the walk may have stopped at a stored record inside the payload. The checksum shows the true end. */
 static int
-correct_damage(struct walk *walk, struct walk_step *step)
+judge_damage(struct walk *walk, struct stretch *s)
 {
-	size_t size = (size_t)MIN(walk->file_bytes - step->position, RECORD_MAX_BYTES);
+	size_t size = (size_t)MIN(walk->file_bytes - s->position, RECORD_MAX_BYTES);
 	uint8_t *bytes = malloc(size);
-	ssize_t n = bytes == NULL ? -1 : segment_read(walk->piece.fd, bytes, size, step->position);
+	ssize_t n = bytes == NULL ? -1 : segment_read(walk->piece.fd, bytes, size, s->position);
+	int done = n == -1 ? -1 : 0;
 
 	size = n == -1 ? 0 : measure_by_sum(bytes, (size_t)n);
-	free(bytes);
 	if (size > 0) {
-		step->single = step->length_only = true;
-		step->bytes = (int64_t)size;
-		walk->position = step->position + step->bytes;
+		s->records = 1;
+		s->bytes = (int64_t)size;
+		walk->position = s->position + s->bytes;
+	} else if (s->records == 1 && done == 0) {
+		s->by_length = true;
+		done = scan_holds_record(walk->piece.fd, s->position, s->position + s->bytes, &s->spans_records);
+		s->spans_records |= has_inner_record(bytes, MIN(s->bytes, n), false);
 	}
-	return n == -1 ? -1 : 0;
+	free(bytes);
+	return done;
 }
 
 static int
-add_step(struct interval *in, struct walk *walk, struct walk_step *step)
+add_step(struct interval *in, struct walk *walk, const struct walk_step *step)
 {
-	bool good = step->kind == WALK_RECORD, doubtful = false;
+	bool good = step->kind == WALK_RECORD;
+	struct stretch stretch = { .position = step->position, .bytes = step->bytes, .offset = UNKNOWN,
+		.records = good || step->single ? 1 : UNKNOWN, .good = good };
 
 	if (good && in->count > 0 && in->items[in->count - 1].good) {
 		in->items[in->count - 1].bytes += step->bytes;
@@ -186,15 +210,11 @@ add_step(struct interval *in, struct walk *walk, struct walk_step *step)
 	}
 	/* A read error may pass, so it drops nothing. */
 	errno = step->error;
-	if (step->error != 0 || (!good && !walk_is_padding(step) && correct_damage(walk, step) == -1))
+	if (step->error != 0 || (!good && !walk_is_padding(step) && judge_damage(walk, &stretch) == -1))
 		return -1;
-	if (step->single && !step->length_only &&
-	    scan_holds_record(walk->piece.fd, step->position, step->position + step->bytes, &doubtful) == -1)
+	if (array_reserve(&in->items, &in->capacity, in->count + 1, sizeof(stretch)) == -1)
 		return -1;
-	if (array_reserve(&in->items, &in->capacity, in->count + 1, sizeof(*in->items)) == -1)
-		return -1;
-	in->items[in->count++] = (struct stretch){ .position = step->position, .bytes = step->bytes, .offset = UNKNOWN,
-		.records = good || step->single ? 1 : UNKNOWN, .good = good, .doubtful = doubtful };
+	in->items[in->count++] = stretch;
 	return 0;
 }
 
@@ -221,17 +241,8 @@ read_interval(struct interval *in, int fd)
 static bool
 ends_in_record(const struct parts *parts, const struct walk_step *step)
 {
-	size_t bytes;
-
 	(void)parts;
-	for (int64_t left = step->bytes - RECORD_HEADER_MAX_BYTES; left >= SMALLEST_BYTES; left--) {
-		const uint8_t *p = step->record + step->bytes - left;
-
-		if (bytes_get_u32(p) == left - RECORD_HEADER_MAX_BYTES &&
-		    record_check(RECORD_CRC32C, p, (size_t)left, &bytes) == RECORD_VALID)
-			return true;
-	}
-	return false;
+	return has_inner_record(step->record, step->bytes, true);
 }
 
 static void
@@ -268,7 +279,7 @@ count_back(struct parts *parts, struct interval *in, struct index_mark lost)
 	return 0;
 }
 
-/* A doubtful record counts as one only if the count then meets the next anchor. */
+/* A damaged record's length counts only if the next anchor confirms it. After the last anchor, it must span no other record. */
 static void
 settle_doubts(struct interval *in)
 {
@@ -277,7 +288,7 @@ settle_doubts(struct interval *in)
 	for (size_t i = 0; i < in->count && in->items[i].records != UNKNOWN; i++)
 		offset += in->items[i].records;
 	for (size_t i = 0; i < in->count && offset != in->end.offset; i++)
-		if (in->items[i].doubtful)
+		if (in->end.offset == UNKNOWN ? in->items[i].spans_records : in->items[i].by_length)
 			in->items[i].records = UNKNOWN;
 }
 
@@ -296,10 +307,8 @@ number_interval(struct parts *parts, struct interval *in)
 		return 0;
 	if (i < in->count && offset < in->end.offset)
 		return count_back(parts, in, (struct index_mark){ offset, in->items[i].position });
-	/* The count misses the anchor, so only the records before the first damage are certain. */
-	forget_offsets(in, 1);
 	errno = EBADMSG;
-	return in->items[0].good && (in->count == 1 || in->begin.offset + in->items[0].records >= in->end.offset) ? -1 : 0;
+	return -1;
 }
 
 /* ---- parts ---- */
@@ -324,6 +333,20 @@ add_part(struct parts *parts, struct index_mark begin, struct index_mark end)
 	return 0;
 }
 
+/* Counts the good records that a wrong length has hidden from the walk. */
+static int
+count_spanned(struct parts *parts, const struct stretch *s)
+{
+	struct interval in = { .begin.position = s->position + 1, .end.position = s->position + s->bytes };
+	int done = read_interval(&in, parts->fd);
+
+	for (size_t i = 0; i < in.count; i++)
+		if (in.items[i].good)
+			parts->unnumbered += in.items[i].records;
+	free(in.items);
+	return done;
+}
+
 static int
 add_interval(struct parts *parts, struct index_mark begin, struct index_mark end)
 {
@@ -342,6 +365,8 @@ add_interval(struct parts *parts, struct index_mark begin, struct index_mark end
 
 		if (s->good && s->offset == UNKNOWN)
 			parts->unnumbered += s->records;
+		else if (s->spans_records && s->records == UNKNOWN)
+			done = count_spanned(parts, s);
 		else if (s->good)
 			done = add_part(parts, (struct index_mark){ s->offset, s->position },
 			    (struct index_mark){ s->offset + s->records, s->position + s->bytes });

@@ -257,6 +257,8 @@ repair_log(struct report *report, const struct options *options, const struct of
 		e.last.base = -1;
 	} else if (options->apply) {
 		accept_losses(log, &e);
+		if (options->drop_damaged)
+			drop_check_result(&e);
 	}
 	finish_log(report, options, log, &e);
 }

@@ -99,8 +99,8 @@ choose_remedy(const struct report *report, const struct finding *finding, char *
 	if (topics_parse_directory(name) < 0)
 		name = "TOPIC-N";
 	dash = strrchr(name, '-');
-	snprintf(to, FINDING_TEXT_BYTES, "to move a reader past the gap, run logbroker seek --checkpoint PATH %.*s/%s --to %" PRId64,
-	    (int)(dash - name), name, dash + 1, finding->resume);
+	snprintf(to, FINDING_TEXT_BYTES, "when a reader waits at offset %" PRId64 ", run logbroker seek --checkpoint PATH %.*s/%s "
+	    "--to %" PRId64, finding->offset, (int)(dash - name), name, dash + 1, finding->resume);
 	return to;
 }
 
@@ -180,7 +180,7 @@ static const char *
 result_of(const struct examine *e)
 {
 	if (e->findings[FINDING_CORRUPTION] > 0)
-		return "corrupt";
+		return e->repaired ? "repaired" : "corrupt";
 	return e->findings[FINDING_FAILURE] > 0 ? "incomplete" : "ok";
 }
 
@@ -268,9 +268,12 @@ report_log_end(struct report *report, const struct examine *e, bool running, con
 			put_plan_text(report, plan);
 		put_log_text(report, e, running);
 	}
-	report->corrupt += e->findings[FINDING_CORRUPTION] > 0;
+	if (e->repaired)
+		report->repaired++;
+	else if (e->findings[FINDING_CORRUPTION] > 0)
+		report->corrupt++;
 	report->failed += e->findings[FINDING_CORRUPTION] == 0 && e->findings[FINDING_FAILURE] > 0;
-	if (e->findings[FINDING_CORRUPTION] > 0)
+	if (e->findings[FINDING_CORRUPTION] > 0 && !e->repaired)
 		report_failure(report, TOOL_CORRUPTION);
 	if (e->findings[FINDING_FAILURE] > 0)
 		report_failure(report, TOOL_INTERNAL);
@@ -298,10 +301,12 @@ close_report(struct report *report)
 	hide_progress(report);
 	if (report->form == OPTIONS_OUTPUT_JSON)
 		output_print(output, "],\"result\":\"%s\"}\n", report->corrupt > 0 ? "corrupt" :
-		    report->exit_code != TOOL_DONE ? "incomplete" : "ok");
+		    report->exit_code != TOOL_DONE ? "incomplete" : report->repaired > 0 ? "repaired" : "ok");
 	else if (report->form == OPTIONS_OUTPUT_TEXT && report->logs > 1)
 		output_print(output, "%" PRId64 " partitions: %" PRId64 " corrupt, %" PRId64 " that could not be read in "
-		    "full\n", report->logs, report->corrupt, report->failed);
+		    "full%s\n", report->logs, report->corrupt, report->failed, report->repaired > 0 ? ", after the repair" : "");
+	if (report->repaired > 0)
+		report_failure(report, TOOL_CORRUPTION);
 	output_flush(output);
 	if (output->failed)
 		report_failure(report, TOOL_INTERNAL);

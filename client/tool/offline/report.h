@@ -20,6 +20,7 @@ struct report {
 	bool show_bytes;	/* standard error is a terminal: it shows how far the work is */
 	int64_t read_bytes, shown_ns;
 	int64_t logs, corrupt, failed;	/* partitions: all, with corruption, that could not be looked at in full */
+	int64_t repaired;	/* partitions whose corruption --drop-damaged has removed */
 	int64_t in_log;		/* findings told of this log */
 	int exit_code;
 };
