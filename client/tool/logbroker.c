@@ -86,6 +86,8 @@ static const struct verb verbs[] = {
 	    "  logbroker restart-worker --all\n",
 	    VERB_RESTART_WORKER, 0, 1, verb_restart_worker },
 	{ "reload", "", "reload broker.ini and report the result",
+	    "  logsupervisor -t -f /etc/logbroker/broker.ini\n"
+	    "      (read its warnings first: a lowered retention limit removes records)\n"
 	    "  logbroker reload\n"
 	    "  logbroker reload --strict && systemctl restart logbroker\n",
 	    VERB_RELOAD, 0, 0, verb_reload },

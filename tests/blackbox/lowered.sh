@@ -46,6 +46,13 @@ only_a_lowered_age_gets_a_warning() {
 	warns 1 "topic 't': retention_age would permanently remove about 9..KiB, 50% of its data"
 }
 
+an_age_limit_alone_gets_no_warning_of_size() {
+	fill $'retention_age = 7d\nsegment_bytes = 64KiB'
+	warns 0 remove
+	stop_broker
+}
+
+check an_age_limit_alone_gets_no_warning_of_size
 check a_lowered_size_gets_a_warning
 check a_log_at_its_size_gets_no_warning
 check only_a_lowered_age_gets_a_warning
