@@ -78,7 +78,8 @@ copy_log() {
 
 # overwrite OFFSET BYTE: with the standard input.
 overwrite() {
-	dd of="$(printf data/t-0/%020d.log $(($1 - $1 % 200)))" oflag=seek_bytes seek=$(($1 % 200 * 100 + $2)) conv=notrunc status=none
+	dd of="$(printf data/t-0/%020d.log $(($1 - $1 % 200)))" oflag=seek_bytes seek=$(($1 % 200 * 100 + $2)) \
+	    conv=notrunc status=none
 }
 
 spoil() {
@@ -213,8 +214,8 @@ each_change_is_flushed_before_the_next() {
 a_full_disk_leaves_no_copies() {
 	copy_log file
 	spoil 213 300
-	ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0 has_status 6 strace -o trace -P "$(printf "%s/data/t-0/%020d.log.tmp" "$(pwd -P)" 214)" \
-	    -e inject=pwrite64:error=ENOSPC "${drop[@]}" >apply.err 2>&1
+	ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0 has_status 6 strace -o trace -e inject=pwrite64:error=ENOSPC \
+	    -P "$(pwd -P)/data/t-0/00000000000000000214.log.tmp" "${drop[@]}" >apply.err 2>&1
 	grep -q 'make room' apply.err
 	grep -q 't-0: corrupt' apply.err
 	diff <(ls "$scratch/file/t-0") <(ls -I '*.cut' data/t-0)

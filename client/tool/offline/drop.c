@@ -133,7 +133,8 @@ make_plan(const struct drop *d, struct plan *p, int fd)
 	if (manifest_base_at(&p->survey.manifest, p->at) != base || (p->active ? plan_active(d, p) : plan_sealed(p)) == -1)
 		return -1;
 	known_bytes = MIN(parts_get_last_anchor(parts).position, parts->file_bytes);
-	p->content_end = scan_content_end(fd, MAX(known_bytes, parts_get_end_before(parts, parts->count).position), parts->file_bytes);
+	known_bytes = MAX(known_bytes, parts_get_end_before(parts, parts->count).position);
+	p->content_end = scan_content_end(fd, known_bytes, parts->file_bytes);
 	if (p->content_end == -1)
 		return -1;
 	/* The records after the index are undated. */

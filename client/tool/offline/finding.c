@@ -170,7 +170,8 @@ say_drop(const struct finding *f, char *to)
 		say(to, "; they include %" PRId64 " good record%s that cannot be numbered", f->unnumbered,
 		    f->unnumbered == 1 ? "" : "s");
 	if (f->last)
-		say(to, "; no file records a later end, so offsets from %" PRId64 " are reused", f->records > 0 ? f->other : f->offset);
+		say(to, "; no file records a later end, so offsets from %" PRId64 " are reused",
+		    f->records > 0 ? f->other : f->offset);
 	if (f->loses_times)
 		say(to, "; the index is unusable, so the segment's other records lose their times");
 }

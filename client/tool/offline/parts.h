@@ -38,7 +38,7 @@ void parts_free(struct parts *parts);
 int parts_add_anchor(struct parts *parts, struct index_mark anchor);
 struct index_mark parts_get_last_anchor(const struct parts *parts);
 
-/* Finds the parts below the offset `limit`. Returns 0, or -1 with errno; EBADMSG: good records contradict an anchor or the limit. */
+/* Finds the parts below the offset `limit`. Returns 0, or -1 with errno; EBADMSG: good records contradict it or an anchor. */
 int parts_find(struct parts *parts, int64_t limit);
 
 /* Returns the end of the part before the one at index `at`, which may be the count. For 0, that is the segment's start. */

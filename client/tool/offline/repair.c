@@ -222,8 +222,8 @@ require_checksums(const struct offline_log *log, struct examine *e)
 	survey_free(&survey);
 	if (!plain)
 		return is_new || knows_format(log, e) ? TOOL_DONE : TOOL_USAGE;
-	tool_say("%s: --drop-damaged needs checksums to find the good records, but the record format is plain; nothing was changed. "
-	    "Restore a damaged segment from a backup", log->path);
+	tool_say("%s: --drop-damaged needs checksums to find the good records, but the record format is plain; "
+	    "nothing was changed. Restore a damaged segment from a backup", log->path);
 	return TOOL_USAGE;
 }
 
