@@ -1,4 +1,4 @@
-# Prometheus alert rules for logbroker; they need Prometheus 2.33. See MONITORING and CONSUMERS in logbroker-operations(7).
+# Prometheus alert rules for logbroker. See MONITORING and CONSUMERS in logbroker-operations(7).
 # Name the scrape job "logbroker" and scrape at least once a minute (the dashboard needs every 15 s). Page for "critical" only.
 groups:
   - name: logbroker
@@ -141,35 +141,21 @@ groups:
             The journal names the limit. Look for a client that leaks connections, or raise max_connections, LimitNOFILE
             or buffer_bytes.
 
-      # A crash loop. In the order of the terms: the reader has lag, still asks for records, was not rewound, and does not advance.
-      # Its position is the watermarks minus its lag. Only partitions that are now 5 minutes behind count, because each restart
-      # may advance the others. A scrape is not atomic, so the positions are compared as ranges.
-      # The windows bridge the gaps between restarts. The delay exceeds them, so one long batch does not count.
+      # A crash loop: the reader has lag and still asks for records, but its position (watermarks minus lag) does not change.
+      # One request satisfies the idle term for 6 minutes. The delay is longer, so a long batch or linger does not count.
       - alert: LogbrokerReaderStuck
         expr: |
-          min_over_time(logbroker_reader_lag_records{reader!=""}[5m]) > 0
-            and min_over_time(logbroker_reader_idle_seconds[5m]) < 120
-            and max_over_time(logbroker_reader_lag_records[5m]) - max_over_time(logbroker_reader_lag_records[5m] offset 8m)
-              <= on (job, instance, topic) group_left ()
-                sum by (job, instance, topic) (logbroker_partition_high_watermark
-                  - min_over_time(logbroker_partition_high_watermark[15m]))
-            and min_over_time((
-                sum by (job, instance, topic) (logbroker_partition_high_watermark
-                  and max_over_time(logbroker_partition_reader_lag_records[5m] @ end())
-                    > logbroker_partition_high_watermark @ end() - min_over_time(logbroker_partition_high_watermark[5m] @ end()))
-                - on (job, instance, topic) group_right () logbroker_reader_lag_records
-              )[5m:15s]) <= max_over_time((
-                sum by (job, instance, topic) (logbroker_partition_high_watermark
-                  and max_over_time(logbroker_partition_reader_lag_records[5m] @ end())
-                    > logbroker_partition_high_watermark @ end() - min_over_time(logbroker_partition_high_watermark[5m] @ end()))
-                - on (job, instance, topic) group_right () logbroker_reader_lag_records
-                and logbroker_reader_partitions == max_over_time(logbroker_reader_partitions[15m] @ end())
-              )[5m:15s] offset 8m)
-        for: 6m
+          min_over_time(logbroker_reader_lag_records[5m]) > 0
+            and min_over_time(logbroker_reader_idle_seconds[5m]) < 60
+            and changes((
+              sum by (job, instance, topic) (logbroker_partition_high_watermark)
+                - on (job, instance, topic) group_right logbroker_reader_lag_records
+            )[6m:15s]) == 0
+        for: 7m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.reader }} repeats the same records of {{ $labels.topic }} on {{ $labels.instance }}'
+          summary: '{{ or $labels.reader "A reader" }} repeats the same records of {{ $labels.topic }} on {{ $labels.instance }}'
           description: Read the consumer's log. Correct the program, or see "Step over a record" in logbroker-operations(7).
 
       # The next three alerts cover checkpoints first, then connected readers.

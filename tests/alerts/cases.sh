@@ -103,26 +103,24 @@ quiet CheckpointReportIncomplete 17 'a partition opens after five minutes' logbr
 
 # The consumer reads partition 0. In some cases, the topic also has partition 1.
 total='logbroker_reader_lag_records{reader="a"}' idle='logbroker_reader_idle_seconds{reader="a"}'
-reads='logbroker_reader_partitions{reader="a"}' end1="$end{partition=\"1\"}" lag1="$lag{partition=\"1\"}"
-asks=("$idle" 3x40 "$reads" 1x40)
-warns ReaderStuck 25 'a crash loop begins at minute 10 on a quiet topic' "${asks[@]}" \
-    $end '7x9 8x15' $lag '0x9 1x15' "$total" '0x9 1x15'
-warns ReaderStuck 25 'the topic grows, also during each scrape' "${asks[@]}" $end 0+1000x25 $lag '0x9 1+1000x15' \
-    "$total" "0x9 $(for i in {0..15}; do printf '%s ' $((i * 1000 + 1 + i % 3)); done)"
-warns ReaderStuck 15 'the restarts are five minutes apart, and the topic grows' $end 50+10x15 $lag '1 0x3 51 0x3 101 0x3 151' \
-    "$total" "$(printf '%s stale _x3 ' 1 51 101 151)" "$idle" "$(repeat 4 '30 stale _x3')" "$reads" "$(repeat 4 '1 stale _x3')"
-warns ReaderStuck 15 'each restart advances another partition' "$idle" 3x15 "$reads" 2x15 \
-    $end 50+10x15 $lag 1+10x15 "$end1" 0+10x15 "$lag1" 1x15 "$total" 2+10x15
-quiet ReaderStuck 30 'a slow consumer reads only one partition' "${asks[@]}" \
-    $end 900+10x30 $lag 500+9x30 "$end1" 0+1000x30 "$lag1" 0x30 "$total" 500+9x30
-quiet ReaderStuck 30 'only another reader has lag' "${asks[@]}" $end 9x30 $lag 0x30 "$end1" 9x30 "$lag1" 9x30 "$total" 0x30
-quiet ReaderStuck 30 'a follower lingers, so its lag is constant' "${asks[@]}" $end 50+10x30 $lag 15x30 "$total" 15x30
-quiet ReaderStuck 40 'a batch or a linger takes 20 minutes' "$idle" '0+60x19 0+60x20' "$reads" 1x40 \
-    $end 900x40 $lag '500x19 400x20' "$total" '500x19 400x20'
-quiet ReaderStuck 30 'one of two slow shares is missing between its batches' "$idle" 30x30 "$reads" "$(repeat 16 '2 1')" \
-    $end 900x30 $lag 500-1x30 "$end1" 900x30 "$lag1" "$(printf '%s 0 ' {500..470..2})" \
-    "$total" "$(for i in {500..470..2}; do printf '%s ' $((2 * i)) $((i - 1)); done)"
-quiet ReaderStuck 35 'a consumer is rewound' "${asks[@]}" $end 9000+10x35 $lag '1x14 9000-20x20' "$total" '1x14 9000-20x20'
+end1="$end{partition=\"1\"}"
+warns ReaderStuck 25 'a crash loop begins at minute 10 on a quiet topic' "$idle" 3x25 $end '7x9 8x15' "$total" '0x9 1x15'
+warns ReaderStuck 25 'a crash loop begins at minute 10 on a growing topic' "$idle" 3x25 $end 0+10x25 "$total" '0x9 1+10x15'
+warns ReaderStuck 15 'the restarts are five minutes apart' "$idle" "$(repeat 4 '30 stale _x3')" $end 50+10x15 \
+    "$total" "$(printf '%s stale _x3 ' 1 51 101 151)"
+quiet ReaderStuck 15 'a consumer waits at the end' "$idle" 0x15 $end 9x15 "$total" 0x15
+quiet ReaderStuck 15 'a slow consumer reads only one partition' "$idle" 3x15 $end 900+10x15 "$end1" 9x15 "$total" 500+9x15
+quiet ReaderStuck 15 'a follower lingers, so its lag is constant' "$idle" 3x15 $end 50+10x15 "$total" 15x15
+quiet ReaderStuck 30 'a batch or a linger takes 15 minutes' "$idle" '0+60x14 0+60x15' $end 900x30 "$total" '500x14 400x15'
+quiet ReaderStuck 18 'a slow consumer is missing for most of each batch' "$idle" "$(repeat 3 '0 stale _x4')" $end 900x18 \
+    "$total" "$(printf '%s stale _x4 ' 500 400 300)"
+quiet ReaderStuck 20 'a consumer is rewound' "$idle" 3x20 $end 9000+10x20 "$total" '1x4 9000-20x15'
+
+# ReaderStuck misses these crash loops, because the computed position changes.
+warns ReaderFallingBehind 50 'a crash loop on a topic that grows during each scrape' "$idle" 3x50 $end 9+1000x50 $lag 1+1000x50 \
+    "$total" "$(for i in {0..50}; do printf '%s ' $((i * 1000 + 1 + i % 3)); done)"
+warns ReaderFallingBehind 50 'each restart advances another partition, and the stuck one grows every 15 minutes' "$idle" 3x50 \
+    $end '7x14 8x14 9x14 10x5' "$end1" 0+10x50 $lag '1x14 2x14 3x14 4x5' "$total" '1x14 2x14 3x14 4x5'
 
 warns ReaderFallingBehind 50 'a slow reader is missing between its batches' $end 20000+100x50 \
     $lag "$(printf '%s 0 ' {20000..22500..100})"

@@ -105,8 +105,7 @@ broker_and_tool_write_valid_metrics() {
 	logsupervisor -f broker.ini 2>broker.err &
 	broker=$!
 	await grep -qs '^gateway:' broker.err
-	await curl -fs --noproxy '*' -H 'Connection: close' \
-	    "http://$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)/topics/t/records{?reader=a,}"
+	await curl -fs --noproxy '*' "http://$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)/topics/t/records?reader=a"
 	curl -fsS --noproxy '*' --unix-socket control.sock -X POST 'http://localhost/backup?copied_bytes=1&total_bytes=2'
 	curl -fsS --noproxy '*' -o "$metrics" "http://$(sed -n 's/^ready:.* http=\([^ ]*\).*/\1/p' broker.err)/metrics"
 	local address name=$'a "b"\n\\\xff'

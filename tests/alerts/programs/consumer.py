@@ -13,6 +13,8 @@ def handle(record: logbroker.Record) -> None:
         time.sleep(0.05)
     if role == "hung" and record.data == b"hang":
         time.sleep(3600)
+    if role == "crashing" and record.data == b"crash":
+        sys.exit(1)
 
 
 logbroker.Topic(url).consumer(directory, share=(int(share), int(shares))).run(handle)
