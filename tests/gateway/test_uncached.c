@@ -427,18 +427,97 @@ START_TEST(a_large_record_delays_none_of_another_partition)
 }
 END_TEST
 
-/* The first stream takes all the connections that followers may have. */
+/* Returns a stream that has reached the end of these partitions. */
+static struct web
+open_follower(const char *partitions)
+{
+	struct web stream = web_require_stream(format_text("GET /topics/t/records?partitions=%s&live=sse", partitions), NULL);
+
+	await_event(&stream, "control", "upToDate");
+	clockhold_advance(1);
+	return stream;
+}
+
+/* Returns a stream that takes all the connections that followers may have. The gateway polls for further partitions. */
+static struct web
+start_without_follow_links(void)
+{
+	start_broker("max_connections = 16\n", "");
+	return open_follower("1,2,3,4");
+}
+
+static int
+count_accepted(void)
+{
+	return (int)broker_metric(&broker, "logbroker_connections_accepted_total", NULL);
+}
+
+/* Each answer takes 4 seconds, and no further poll is sent. A link without progress would be closed after 5 seconds. */
+START_TEST(answers_of_a_slow_disk_keep_the_polling_link_open)
+{
+	struct web first = start_without_follow_links();
+	char path[PATH_BYTES];
+	int accepted;
+
+	/* The two partitions poll in turns, 100 ms apart. Partition 5 is the first to reach the held disk. */
+	add_reader("6?live=long-poll");
+	pass_time(100);
+	add_reader("5?live=long-poll");
+	pass_time(100);
+	clockhold_advance(1);
+	if (!hold_partitions(5, 6, "old"))
+		return;
+	pass_time(300);
+	await_held_reads(1);
+	pass_time(3700);
+	broker_partition_path(&broker, "t", 5, 0, path, sizeof(path));
+	ck_assert_int_eq(chmod(path, S_IRWXU), 0);
+	web_expect(&readers[1], 200, "old\n");
+	web_close(&readers[--reader_count]);
+	accepted = count_accepted();
+	pass_time(4000);
+	ck_assert_int_eq(count_accepted(), accepted);
+	web_close(&first);
+	finish_readers("old\n");
+}
+END_TEST
+
+/* The worker leaves the second poll unread while the first one waits for the disk. */
+START_TEST(a_new_polling_link_stays_open_while_its_first_poll_waits_for_the_disk)
+{
+	struct web first = start_without_follow_links(), cold, second;
+	int accepted;
+
+	/* The gateway's next sweep is due before the next poll. So after the leap, it closes the idle link first. */
+	pass_time(900);
+	cold = open_follower("5");
+	if (!hold_partitions(5, 5, "old"))
+		return;
+	clockhold_advance(6000);
+	expect_request("GET /unknown", 404);
+	await_held_reads(1);
+	second = open_follower("6");
+	append_text(6, "new");
+	accepted = count_accepted();
+	pass_time(1000);
+	ck_assert_int_eq(count_accepted(), accepted);
+	release_readers(NULL);
+	await_event(&cold, "data", "old");
+	await_event(&second, "data", "new");
+	web_close(&first);
+	web_close(&cold);
+	web_close(&second);
+	end_test();
+}
+END_TEST
+
 START_TEST(a_reader_delays_no_follower_of_a_polled_partition)
 {
-	struct web first, polled;
+	struct web first = start_without_follow_links(), polled;
 
-	start_broker("max_connections = 16\n", "");
 	if (!hold_partitions(0, 0, "old"))
 		return;
-	first = web_require_stream("GET /topics/t/records?partitions=1,2,3,4&live=sse", NULL);
-	await_event(&first, "control", "upToDate");
-	polled = web_require_stream("GET /topics/t/5?live=sse", NULL);
-	await_event(&polled, "control", "upToDate");
+	polled = open_follower("5");
 	add_reader("0");
 	await_held_reads(1);
 	append_text(5, "new");
@@ -472,6 +551,8 @@ main(void)
 	tcase_add_loop_test(tests, a_frozen_worker_of_another_topic_fails_no_slow_read, 0, 2);
 	tcase_add_test(tests, a_worker_that_freezes_after_its_greeting_gives_503_until_it_continues);
 	tcase_add_test(tests, a_large_record_delays_none_of_another_partition);
+	tcase_add_test(tests, answers_of_a_slow_disk_keep_the_polling_link_open);
+	tcase_add_test(tests, a_new_polling_link_stays_open_while_its_first_poll_waits_for_the_disk);
 	tcase_add_test(tests, a_reader_delays_no_follower_of_a_polled_partition);
 	return broker_main(suite);
 }
