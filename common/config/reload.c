@@ -1,10 +1,14 @@
 /* From a new broker.ini to the settings in force; see reload.h. The table of keys, in defaults.c, tells what a key needs. */
 #include "common/config/reload.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/config/allow.h"
 #include "common/config/capacity.h"
@@ -337,6 +341,21 @@ adapt(const struct reload *reload, struct settings *fresh, FILE *report)
 	fresh->max_connections = reload->connections_allowed;
 }
 
+/* Only the running broker has the rights of the next start, so -t does not check this. */
+static int
+check_new_data_dir(const char *data_dir, FILE *report)
+{
+	char copy[PATH_MAX];
+
+	if (access(data_dir, F_OK) == 0 || errno != ENOENT)
+		return 0;
+	snprintf(copy, sizeof(copy), "%s", data_dir);
+	if (access(dirname(copy), W_OK) == 0)
+		return 0;
+	fprintf(report, "data_dir: '%s' is missing, and the broker may not create it (check the path)\n", data_dir);
+	return -1;
+}
+
 int
 reload_apply(const struct reload *reload, FILE *report, struct reload_changes *changes)
 {
@@ -361,7 +380,8 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 	compare_topics(&c);
 	take_log(&c);
 	if (changes->with_service.count > 0)
-		changes->blocks_start = settings_check_start(&fresh, reload->path) != 0;
+		changes->blocks_start = settings_check_start(&fresh, reload->path) != 0 ||
+		    check_new_data_dir(fresh.data_dir, report) != 0;
 	reload->settings->file_sum = fresh.file_sum;
 	free(reload->settings->warnings);
 	reload->settings->warnings = fresh.warnings;

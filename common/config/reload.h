@@ -31,7 +31,7 @@ struct reload_changes {
 	int at_once;		/* in force now */
 	int with_workers;	/* in force for every worker that is started from now on; those that run are child_outdated */
 	struct pending with_service;	/* not applied */
-	bool blocks_start;	/* with these, the next start would fail; settings->warnings says why */
+	bool blocks_start;	/* with these, the next start would fail; settings->warnings or the report says why */
 };
 
 /*

@@ -30,6 +30,17 @@ directories_that_the_start_creates_get_no_warning() {
 	[[ $(<check.err) != *'does not exist'* ]]
 }
 
+# Not even root may write to /proc/sys. The broker is not restarted with this path.
+a_data_dir_that_cannot_be_created_fails_a_strict_reload() {
+	start_broker
+	sed -i '/^data_dir/s|=.*|= /proc/sys/absent|' broker.ini
+	has_status 3 logbroker reload --strict >reload.err 2>&1
+	grep -q 'may not create it' reload.err
+	logbroker reload >reload.err
+	stop_broker
+}
+
+check a_data_dir_that_cannot_be_created_fails_a_strict_reload
 check a_missing_parent_gets_one_warning data_dir '/^data_dir/s|=.*|= absent/data/|'
 check a_missing_parent_gets_one_warning control '/^control/s|=.*|= absent/socket|'
 check a_missing_parent_gets_one_warning control '/^data_dir/s|=.*|= data|; /^control/s|=.*|= data/absent/socket|' data/absent
