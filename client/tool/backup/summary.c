@@ -76,7 +76,8 @@ print_ends(const struct end *ends, size_t count)
 		fprintf(stderr, "%ld:%" PRId64 "%s", ends[i].partition, ends[i].offset, is_last ? "\n" : ",");
 	}
 	if (count > 0)
-		tool_say("keep these positions; a reader that has read further needs logbroker seek --at-most POSITION");
+		tool_say("if these logs replace the broker's, keep the positions: "
+		    "a reader that has read further needs logbroker seek --at-most POSITION");
 }
 
 int
