@@ -28,7 +28,8 @@ with_servers() {
 	"$@"
 	[ -z "${pooler:-}" ] || stop_pooler
 	stop_broker
-	stop_postgres
+	kill -INT "$postgres"	# after stop_postgres, the next start would flush each file of all earlier tests
+	wait "$postgres"
 }
 
 start_loader() {
