@@ -557,7 +557,7 @@ check_release() {
 		check an_ndjson_line_with_two_arrays_stays_a_record
 	fi
 	check small_appends_reach_a_distant_broker
-	[ "$1" != "$newest" ] || check the_release_serves_a_log_with_a_dropped_record
+	[ "$3" != 1.10.0 ] || check the_release_serves_a_log_with_a_dropped_record # the last release without --drop-damaged
 	if [ "$1" = "$newest" ] || [ "$3" = 1.5.0 ]; then # 1.5.0 is the last release without PRODUCE version 3
 		check small_appends_work_under_a_supervisor "$build" "$release" "$release"
 		check small_appends_work_under_a_supervisor "$release" "$release" "$build"
