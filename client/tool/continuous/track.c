@@ -17,7 +17,7 @@ enum {
 	INDEX_PATIENCE_MS = 60000,
 };
 
-static uint8_t block[RECORD_MAX_BYTES];
+static uint8_t *block;	/* holds the largest record; as an array, it would add 8 MiB to each verb */
 
 /* One log while it is read. */
 struct visit {
@@ -381,6 +381,8 @@ visit_log(struct visit *v, const struct folder *data)
 
 	if (v->log->durable_end == -1 || v->log->wanted_end == -1)
 		return note_problem(v, TRACK_UNAVAILABLE, "the partition is closed; see logbroker status and the broker's log");
+	if (block == NULL && (block = malloc(RECORD_MAX_BYTES)) == NULL)
+		return note_problem(v, TRACK_UNAVAILABLE, "out of memory");
 	v->dir_fd = openat(data->fd, v->log->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (v->dir_fd == -1)
 		return note_unreadable(v, "its directory");
