@@ -36,12 +36,12 @@ finish() {
 	[ $failures -eq 0 ]
 }
 
-# await COMMAND...: repeats it until it succeeds, for two minutes at most.
+# await COMMAND...: repeats it until it succeeds, for two minutes at most. A long wait polls less often, to spare the processors.
 await() {
-	local deadline=$((SECONDS + 120))
+	local deadline=$((SECONDS + 120)) polls=0
 	until "$@"; do
 		[ $SECONDS -lt $deadline ] || return 1
-		sleep 0.01
+		sleep "0.0$((++polls < 10 ? 1 : 5))"
 	done
 }
 
