@@ -223,13 +223,26 @@ check_whole_topics() {
 	LOGBROKER_TEST_WORKERS=auto check last_records_are_only_in_the_journal "$1/killed"
 }
 
-while read -r version commit format; do
-	check_release "$commit" "$format" </dev/null
-	if printf '%s\n' 1.9.0 "$version" | sort -CV; then
-		check_whole_topics "format$format/$commit/auto" </dev/null
-	fi
-	if printf '%s\n' 1.11.0 "$version" | sort -CV; then
-		check_continuous_backup "format$format/$commit" </dev/null
-	fi
-done <<<"$(grep '^[^#]' "$vectors/../releases")"
-finish
+# check_every_second_release FIRST
+check_every_second_release() {
+	local scratch=$scratch/$1
+	mkdir "$scratch"
+	while read -r version commit format; do
+		check_release "$commit" "$format" </dev/null
+		if printf '%s\n' 1.9.0 "$version" | sort -CV; then
+			check_whole_topics "format$format/$commit/auto" </dev/null
+		fi
+		if printf '%s\n' 1.11.0 "$version" | sort -CV; then
+			check_continuous_backup "format$format/$commit" </dev/null
+		fi
+	done <<<"$(grep '^[^#]' "$vectors/../releases" | sed -n "$1~2p")"
+	finish
+}
+
+# In one process, these checks would outlast all other tests with the sanitizers.
+check_every_second_release 1 &
+odd=$!
+check_every_second_release 2 &
+wait $!
+status=$?
+wait $odd && exit $status
