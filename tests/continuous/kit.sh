@@ -3,7 +3,8 @@
 # destination "dest", and "restored". The writer logs to writer.err, and other commands to out and command.err.
 #
 # shellcheck disable=SC2034,SC2120 # the tests use the variables, and pass the options
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+# No check needs a disk, but some need more than the 64 MiB of a container's /dev/shm.
+[[ ! -w /dev/shm || $(stat -f -c '%a * %S' /dev/shm) -lt $((1 << 30)) ]] || export TMPDIR=/dev/shm
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
 # shellcheck source=tests/kit/skip.sh
