@@ -7,11 +7,12 @@ set -u
 . "$(dirname "$0")/remote.sh"
 
 # A restart keeps the port, on a loopback address that no other test uses.
+# The server must see files that a check changes. With a cache time of 0, rclone 1.73 restarts its timers without a pause.
 start_server() {
 	local host=127.$((BASHPID / 65536 + 128)).$((BASHPID / 256 % 256)).$((BASHPID % 256))
 	[ -e key ] || ssh-keygen -q -t ed25519 -N '' -f key
 	: >server.err
-	rclone serve sftp served --addr "$host:${port:-0}" --key key --authorized-keys key.pub --dir-cache-time 0 2>>server.err &
+	rclone serve sftp served --addr "$host:${port:-0}" --key key --authorized-keys key.pub --dir-cache-time 10ms 2>>server.err &
 	server=$!
 	await grep -q 'listening on' server.err
 	[ -z "${port:-}" ] || return 0
