@@ -4,11 +4,10 @@
 #
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
 #
-# clang-tidy is slow, so it does not repeat a run that has passed with the same input.
+# clang-tidy, shellcheck, mypy and pyright are slow, so they do not repeat a run that has passed with the same input.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 passed=${XDG_CACHE_HOME:-~/.cache}/logbroker/lint
-tidy=(clang-tidy --quiet)
 mapfile -t c_flags <compile_flags.txt
 
 list_files() {
@@ -24,6 +23,19 @@ list_files() {
 			echo "$file"
 		fi
 	done
+}
+
+# unless_passed PROGRAM LISTER FILE COMMAND...: runs the command, unless it has passed with the same installed program and the same
+# contents of the files that "LISTER FILE" prints.
+unless_passed() {
+	local hash
+	hash=$(
+		set -o pipefail
+		{ echo "${*:4}" && stat -Lc '%s %Y' "$(command -v "$1")" && "$2" "$3" | xargs sha256sum; } | sha256sum | cut -c-64
+	) || return
+	[ ! -e "$passed/$hash" ] || return 0
+	"${@:4}" || return
+	install -Dm 644 /dev/null "$passed/$hash" || true
 }
 
 # check_types SUFFIX [OPTION...]: runs tsc on the files with this suffix.
@@ -52,17 +64,27 @@ run_python_tool() {
 	) 9<build && PYTHONPATH=$directory${PYTHONPATH:+:$PYTHONPATH} "$directory/bin/$1" "${@:3}"
 }
 
-# The library must work with Python 3.9, for which mypy cannot check. mypy checks the whole library with its __init__.py.
-lint_python() {
-	local ruff=(run_python_tool ruff ruff==0.17.8 --config ruff.toml) clients='psycopg==3.3.11 confluent-kafka==2.16.2'
-	"${ruff[@]}" check --no-cache "$1" || return
-	[[ $1 != client/python/* ]] || "${ruff[@]}" format --no-cache --diff "$1" || return
+# The library must work with Python 3.9, for which mypy cannot check.
+check_python_types() {
+	local clients='psycopg==3.3.11 confluent-kafka==2.16.2'
 	# Users copy these programs into editors that run pyright.
 	[[ $1 != client/examples/*_postgres.py && $1 != client/examples/from_kafka.py ]] ||
 	    PYTHONPATH=client/python run_python_tool pyright "pyright==1.1.414 $clients" "$1" || return
+	MYPYPATH=client/python run_python_tool mypy "mypy==2.5.0 $clients" --strict --python-version 3.11 --cache-dir /dev/null "$1"
+}
+
+# This script sets the versions of the type checkers.
+list_python_inputs() {
+	echo tests/lint.sh "$(dirname "$1")"/*.py client/python/logbroker/*.py
+}
+
+# mypy checks the whole library with its __init__.py.
+lint_python() {
+	local ruff=(run_python_tool ruff ruff==0.17.8 --config ruff.toml)
+	"${ruff[@]}" check --no-cache "$1" || return
+	[[ $1 != client/python/* ]] || "${ruff[@]}" format --no-cache --diff "$1" || return
 	[[ /$1 == */tests/* || $1 == client/python/logbroker/_[a-z]* ]] ||
-	    MYPYPATH=client/python run_python_tool mypy "mypy==2.5.0 $clients" \
-	    --strict --python-version 3.11 --cache-dir /dev/null "$1"
+	    unless_passed python3 list_python_inputs "$1" check_python_types "$1"
 }
 
 # A file beside a go.mod is vetted with its package. The library also has code for Windows.
@@ -75,22 +97,20 @@ lint_go() {
 	fi
 }
 
-# Prints a hash of all that clang-tidy's result depends on: the file, each header that it includes, the program and its settings.
-hash_inputs() (
-	set -o pipefail
-	{
-		echo "${tidy[*]} -- ${c_flags[*]}"
-		stat -Lc '%s %Y' "$(command -v clang-tidy)"
-		cc -M -MT '' "${c_flags[@]}" "$1" | sed 's/[:\\]//g' | xargs sha256sum .clang-tidy
-	} | sha256sum | cut -c-64
-)
+list_c_inputs() {
+	echo .clang-tidy
+	cc -M -MT '' "${c_flags[@]}" "$1" | sed 's/[:\\]//g'
+}
 
-lint_c() {
-	local hash
-	hash=$(hash_inputs "$1") || return
-	[ ! -e "$passed/$hash" ] || return 0
-	"${tidy[@]}" "$1" -- "${c_flags[@]}" || return
-	install -Dm 644 /dev/null "$passed/$hash" || true
+# The script, and each file that a directive or a dot command in a listed file names from the top of the tree.
+list_shell_inputs() {
+	local files=("$1") i file
+	for ((i = 0; i < ${#files[@]}; i++)); do
+		while read -r file; do
+			[[ ! -f $file || " ${files[*]} " == *" $file "* ]] || files+=("$file")
+		done < <(grep -oP '(source=|(^|\s)(\.|source) +"?(\$[^/]*/)?)\K[\w./-]+' "${files[i]}")
+	done
+	echo "${files[@]}"
 }
 
 # check_width FILE...: counts characters, with a tab stop at every eighth column.
@@ -106,8 +126,8 @@ run_linter() {
 	*.go) lint_go "$1" ;;
 	*.java) ;;	# tests/examples compiles it with all warnings, so that lint needs no JDK
 	*.py) lint_python "$1" ;;
-	*.[ch]) lint_c "$1" ;;
-	*) shellcheck -x "$1" ;;
+	*.[ch]) unless_passed clang-tidy list_c_inputs "$1" clang-tidy --quiet "$1" -- "${c_flags[@]}" ;;
+	*) unless_passed shellcheck list_shell_inputs "$1" shellcheck --norc -x "$1" ;;
 	esac
 }
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Checks the lists of ./runtests, and the number of jobs that make starts. Runs in the build directory.
+# Checks the lists of ./runtests, the linters' cache, and the number of jobs that make starts. Runs in the build directory.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -73,6 +73,26 @@ a_nested_make_gets() {
 	grep -qw -e "$1" flags
 }
 
+# lint_repeats_after_a_change_to INPUT FILE LINTER: the linter is a script that counts its runs, and fails at the word "wrong".
+lint_repeats_after_a_change_to() {
+	export XDG_CACHE_HOME=$PWD/cache PATH=$PWD/bin:$PATH
+	mkdir bin tests
+	cp "$top/tests/lint.sh" tests
+	touch compile_flags.txt .clang-tidy tests/{c.sh,b.h}
+	echo '#include "b.h"' >tests/a.c
+	printf '# shellcheck %s\n' source=tests/b.sh >tests/a.sh
+	printf '%s tests/%s.sh\n' . c . a >tests/b.sh
+	printf '%s\n' '#!/bin/sh' 'echo >>runs' "! grep wrong $1" >"bin/$3"
+	chmod +x "bin/$3"
+	tests/lint.sh "$2" >report
+	tests/lint.sh "$2" >report
+	[ "$(wc -l <runs)" -eq 1 ]
+	echo wrong >>"$1"
+	has_status 1 tests/lint.sh "$2" >report
+	has_status 1 tests/lint.sh "$2" >report
+	[ "$(wc -l <runs)" -eq 3 ]
+}
+
 check a_new_file_joins valgrind tests/unit/test_new
 check a_new_file_joins covering tests/unit/test_new
 check a_new_file_joins covering tests/faults/test_new
@@ -88,6 +108,12 @@ check each_costly_test_exists
 check skips_are_counted_by_reason_before_the_failures
 check each_long_part_says_when_to_run_it
 check each_part_can_be_named
+for input in tests/{a,b,c}.sh; do
+	check lint_repeats_after_a_change_to "$input" tests/a.sh shellcheck
+done
+for input in tests/a.c tests/b.h .clang-tidy; do
+	check lint_repeats_after_a_change_to "$input" tests/a.c clang-tidy
+done
 check a_nested_make_gets -j1 -j1
 check a_nested_make_gets -j3 -k --jobs=3
 check a_nested_make_gets -j6
