@@ -5,7 +5,9 @@
 #   tests/lint.sh [FILE...]    default: all files that tests/lint-exempt does not list
 #
 # clang-tidy, shellcheck, mypy and pyright are slow, so they do not repeat a run that has passed with the same input.
+# A user's own settings are ignored, because they could hide a finding from later runs.
 set -u
+unset SHELLCHECK_OPTS
 cd "$(dirname "$0")/.." || exit 1
 passed=${XDG_CACHE_HOME:-~/.cache}/logbroker/lint
 mapfile -t c_flags <compile_flags.txt
@@ -25,17 +27,21 @@ list_files() {
 	done
 }
 
+# Takes the arguments of unless_passed.
+hash_inputs() (
+	set -o pipefail
+	hash "$1" || exit
+	{ echo "${*:4}" && stat -Lc '%s %Y' "$(command -v "$1")" && "$2" "$3" | xargs sha256sum; } | sha256sum | cut -c-64
+)
+
 # unless_passed PROGRAM LISTER FILE COMMAND...: runs the command, unless it has passed with the same installed program and the same
-# contents of the files that "LISTER FILE" prints.
+# contents of the files that "LISTER FILE" prints. A pass is not noted if one of them was edited meanwhile.
 unless_passed() {
 	local hash
-	hash=$(
-		set -o pipefail
-		{ echo "${*:4}" && stat -Lc '%s %Y' "$(command -v "$1")" && "$2" "$3" | xargs sha256sum; } | sha256sum | cut -c-64
-	) || return
+	hash=$(hash_inputs "$@") || return
 	[ ! -e "$passed/$hash" ] || return 0
 	"${@:4}" || return
-	install -Dm 644 /dev/null "$passed/$hash" || true
+	[ "$(hash_inputs "$@")" != "$hash" ] || install -Dm 644 /dev/null "$passed/$hash" || true
 }
 
 # check_types SUFFIX [OPTION...]: runs tsc on the files with this suffix.
@@ -70,10 +76,11 @@ check_python_types() {
 	# Users copy these programs into editors that run pyright.
 	[[ $1 != client/examples/*_postgres.py && $1 != client/examples/from_kafka.py ]] ||
 	    PYTHONPATH=client/python run_python_tool pyright "pyright==1.1.414 $clients" "$1" || return
-	MYPYPATH=client/python run_python_tool mypy "mypy==2.5.0 $clients" --strict --python-version 3.11 --cache-dir /dev/null "$1"
+	MYPYPATH=client/python run_python_tool mypy "mypy==2.5.0 $clients" \
+	    --config-file= --strict --python-version 3.11 --cache-dir /dev/null "$1"
 }
 
-# This script sets the versions of the type checkers.
+# The list includes this script, because it sets the versions of the type checkers.
 list_python_inputs() {
 	echo tests/lint.sh "$(dirname "$1")"/*.py client/python/logbroker/*.py
 }
@@ -102,7 +109,8 @@ list_c_inputs() {
 	cc -M -MT '' "${c_flags[@]}" "$1" | sed 's/[:\\]//g'
 }
 
-# The script, and each file that a directive or a dot command in a listed file names from the top of the tree.
+# Prints the script and the files that it sources, recursively. It finds source=tests/a.sh, . tests/a.sh and
+# . "$top/tests/a.sh", each from the top of the tree.
 list_shell_inputs() {
 	local files=("$1") i file
 	for ((i = 0; i < ${#files[@]}; i++)); do

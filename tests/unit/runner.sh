@@ -73,17 +73,23 @@ a_nested_make_gets() {
 	grep -qw -e "$1" flags
 }
 
-# lint_repeats_after_a_change_to INPUT FILE LINTER: the linter is a script that counts its runs, and fails at the word "wrong".
-lint_repeats_after_a_change_to() {
+# make_lint_tree LINTER COMMAND: the linter counts its runs, and then runs the command. A stub also replaces perl.
+make_lint_tree() {
 	export XDG_CACHE_HOME=$PWD/cache PATH=$PWD/bin:$PATH
 	mkdir bin tests
 	cp "$top/tests/lint.sh" tests
 	touch compile_flags.txt .clang-tidy tests/{c.sh,b.h}
 	echo '#include "b.h"' >tests/a.c
 	printf '# shellcheck %s\n' source=tests/b.sh >tests/a.sh
-	printf '%s tests/%s.sh\n' . c . a >tests/b.sh
-	printf '%s\n' '#!/bin/sh' 'echo >>runs' "! grep wrong $1" >"bin/$3"
-	chmod +x "bin/$3"
+	printf '%s\n' ". \"\$top/tests/c.sh\"" '. tests/a.sh' >tests/b.sh
+	printf '%s\n' '#!/bin/sh' 'echo >>runs' "$2" >"bin/$1"
+	echo '#!/bin/sh' >bin/perl
+	chmod +x bin/*
+}
+
+# lint_repeats_after_a_change_to INPUT FILE LINTER
+lint_repeats_after_a_change_to() {
+	make_lint_tree "$3" "! grep wrong $1"
 	tests/lint.sh "$2" >report
 	tests/lint.sh "$2" >report
 	[ "$(wc -l <runs)" -eq 1 ]
@@ -91,6 +97,15 @@ lint_repeats_after_a_change_to() {
 	has_status 1 tests/lint.sh "$2" >report
 	has_status 1 tests/lint.sh "$2" >report
 	[ "$(wc -l <runs)" -eq 3 ]
+}
+
+lint_notes_no_pass_after_an_edit_during_its_run() {
+	make_lint_tree shellcheck 'echo mended >tests/c.sh'
+	for _ in 1 2; do
+		echo wrong >tests/c.sh
+		tests/lint.sh tests/a.sh >report
+	done
+	[ "$(wc -l <runs)" -eq 2 ]
 }
 
 check a_new_file_joins valgrind tests/unit/test_new
@@ -114,6 +129,7 @@ done
 for input in tests/a.c tests/b.h .clang-tidy; do
 	check lint_repeats_after_a_change_to "$input" tests/a.c clang-tidy
 done
+check lint_notes_no_pass_after_an_edit_during_its_run
 check a_nested_make_gets -j1 -j1
 check a_nested_make_gets -j3 -k --jobs=3
 check a_nested_make_gets -j6
