@@ -68,7 +68,13 @@ SH_LOG_COMPILER = env CC='$(CC)' CFLAGS='$(CFLAGS)' \
 # With ThreadSanitizer.
 threaded_programs = \
 	%D%/blackbox/test_scenarios %D%/blackbox/test_retention_broker %D%/unit/test_board %D%/unit/test_jobs \
-	%D%/unit/test_manifest %D%/blackbox/test_lib_threaded
+	%D%/unit/test_manifest %D%/blackbox/test_lib_threaded %D%/blackbox/test_backup
+threaded_helpers =
+if HAVE_KAFKA
+threaded_programs += %D%/kafka/serve_writes %D%/kafka/serve_reads %D%/kafka/serve_shared %D%/kafka/serve_expect \
+	%D%/kafka/serve_times %D%/kafka/mirror_copy.sh
+threaded_helpers += %D%/kafka/mock %D%/kafka/logbroker-kafka
+endif
 # For distcheck: the programs that read distributed files.
 dist_tests = $(replay_programs) %D%/blackbox/test_conformance %D%/blackbox/test_examples \
 	%D%/blackbox/test_manual %D%/blackbox/test_protocol %D%/unit/test_codec %D%/unit/test_crc32c \
@@ -85,5 +91,7 @@ list-preloads:
 	@printf '%s\n' $(test_helpers) | grep '\.so$$'
 list-threaded:
 	@echo $(threaded_programs)
+list-threaded_helpers:
+	@echo $(threaded_helpers)
 list-fuzz:
 	@echo $(fuzz_programs)

@@ -2,6 +2,8 @@
 # Runs the programs of each release in tests/releases with those of this build, in both directions.
 # Needs the git history, from which it builds each release once, in ${XDG_CACHE_HOME:-~/.cache}/logbroker/releases.
 #
+#   tests/blackbox/compat.sh [ends]    with "ends", only the oldest and the newest release
+#
 # shellcheck disable=SC2317 # check calls the functions
 set -u
 # shellcheck source=tests/kit/shell.sh
@@ -579,6 +581,8 @@ check_release() {
 	finish
 }
 
+rows=p
+[ "${1:-}" != ends ] || rows="1p; \$p"
 # The checks mostly wait for heartbeats, so the releases run side by side.
 declare -A pids
 commits=()
@@ -586,7 +590,7 @@ while read -r version commit format; do
 	check_release "$commit" "$format" "$version" </dev/null >"$scratch/$commit.log" 2>&1 &
 	pids[$commit]=$!
 	commits+=("$commit")
-done <<<"$(grep '^[^#]' "$top/tests/releases")" # with <(...), bash 5.2 hangs when a later command reuses that process ID
+done <<<"$(grep '^[^#]' "$top/tests/releases" | sed -n "$rows")" # with <(...), bash 5.2 hangs if a later command reuses its ID
 status=0
 for commit in "${commits[@]}"; do
 	wait "${pids[$commit]}" || status=1

@@ -16,7 +16,7 @@ CLEANFILES += %D%/loggateway
 %C%_offsets_so_CFLAGS = $(AM_CFLAGS) -fPIC
 %C%_offsets_so_LDFLAGS = -Wc,-shared
 %C%_offsets_so_LDADD = $(RDKAFKA_LIBS)
-EXTRA_DIST += %D%/mock.sh %D%/not_built.sh
+EXTRA_DIST += %D%/mock.sh %D%/not_built.sh %D%/c11_threads.c %D%/tsan.supp
 test_scripts += %D%/options.sh %D%/secrets.sh %D%/serve_gateway.sh
 
 include tests/kafka/mirror.inc

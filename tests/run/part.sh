@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs one part of ./runtests, which describes the parts and installs their packages. Start it at the top of the tree.
+# Runs one part of ./runtests, which installs its packages. The file parts describes each. Start it at the top of the tree.
+# The status is 0 if the part has passed.
 #
 #   tests/run/part.sh PART
 #
@@ -74,10 +75,45 @@ part_gcc() {
 	build_gcc_tests && run_check gcc $((7 * jobs)) everyday
 }
 
+omit_costly_tests() {
+	LOGBROKER_TEST_OMIT=" $(grep -v '^#' tests/run/costly | xargs) "
+	export LOGBROKER_TEST_OMIT
+}
+
 part_everyday() {
 	export LOGBROKER_BUILD=$PWD/build/everyday
-	configure everyday gcc '-g1 -Og' && build_tests everyday '-g1 -Og' check TESTS= &&
-	    LOGBROKER_TEST_OMIT=" $(grep -v '^#' tests/run/costly | xargs) " run_check everyday $((7 * jobs)) everyday
+	omit_costly_tests
+	configure everyday gcc '-g1 -Og' && build_tests everyday '-g1 -Og' check TESTS= && run_check everyday $((7 * jobs)) everyday
+}
+
+# Prints the files of a fresh clone, with the changes that are not committed yet.
+archive_checkout() {
+	{ git ls-files -z --cached --others --exclude-standard && printf '.git\0'; } | tar -c --null -T - --ignore-failed-read
+}
+
+# The user gets a copy, because it may not reach this folder. The copy's path is too long for a Unix socket.
+# Its brokers have the shipped workers = auto; those of the other parts have two workers.
+part_readme() {
+	local user=logbroker-ci parent=${TMPDIR:-/tmp} as_user=() copy
+	if [ $EUID -eq 0 ]; then
+		parent=/var/cache/$user as_user=(setpriv --reuid "$user" --regid "$user" --clear-groups --reset-env)
+		id $user >/dev/null 2>&1 || run user useradd --system --user-group --create-home --home-dir $parent $user || return
+	fi
+	copy=$(mktemp -d "$parent/$(printf %080d 0)XXXX") && archive_checkout | tar -x -C "$copy" || return
+	[ $EUID -ne 0 ] || chown -R $user: "$copy"
+	if ! run readme "${as_user[@]}" env -C "$copy" CI="${CI:-}" PATH="$PATH" LOGBROKER_TEST_START="${LOGBROKER_TEST_START:-}" \
+	    CCACHE_BASEDIR="$copy" CCACHE_DEPEND=1 CCACHE_NOHASHDIR=1 \
+	    sh -c './quickstart && LOGBROKER_TEST_WORKERS=auto ./runtests'; then
+		echo "the copy and its logs stay in $copy" >>"$logs/failures"
+		return
+	fi
+	read -r passed _ <"$copy/build/log/everyday/sums"
+	cp "$copy/build/log/everyday/skipped" "$logs"
+	rm -rf "$copy"
+}
+
+part_guard() {
+	run guard tests/examples/run.py guard
 }
 
 part_tables() {
@@ -90,22 +126,34 @@ part_tree() {
 	    run_check tree $((2 * jobs)) tree check_PROGRAMS= check_LIBRARIES=
 }
 
-part_asan() {
+# check_with_asan LIST
+check_with_asan() {
 	local flags='-g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all'
 	configure asan clang "-O1 $flags" && build asan all && build_tests asan "-O0 $flags" check TESTS= || return
 	work_in_memory
-	ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 run_check asan $((4 * jobs)) sanitized
+	ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 run_check asan $((4 * jobs)) "$1"
 }
 
-run_with_tsan() {
-	TSAN_OPTIONS=halt_on_error=1:abort_on_error=1 timeout 600 "build/tsan/$1"
+part_asan() {
+	check_with_asan sanitized
 }
 
+part_asan_quick() {
+	omit_costly_tests
+	check_with_asan everyday
+}
+
+# c11_threads.c lets ThreadSanitizer see the threads and locks of librdkafka.
 part_tsan() {
-	configure tsan clang '-g1 -O1 -fsanitize=thread' && build tsan logsupervisor logworker logbroker || return
-	build_tests tsan '-g1 -O0 -fsanitize=thread' $(list tsan preloads) $(list tsan threaded) || return
+	local kafka="RDKAFKA_LIBS=c11_threads.o -lrdkafka" options=halt_on_error=1:abort_on_error=1
+	configure tsan clang '-g1 -O1 -fsanitize=thread' || return
+	run threads clang -Wall -Wextra -Werror -fPIC -c tests/kafka/c11_threads.c -o build/tsan/c11_threads.o || return
+	build tsan "$kafka" all || return
+	build_tests tsan '-g1 -O0 -fsanitize=thread' "$kafka" $(list tsan preloads) $(list tsan threaded_helpers) \
+	    $(list tsan threaded) || return
 	work_in_memory
-	run_each run_with_tsan $(list tsan threaded)
+	TSAN_OPTIONS=$options:suppressions=$PWD/tests/kafka/tsan.supp \
+	    run_check tsan $((3 * jobs)) threaded check_PROGRAMS= check_LIBRARIES=
 }
 
 # With nouserintercepts, valgrind leaves the malloc of tests/kit/allocations.c in place.
@@ -236,6 +284,12 @@ part_dist() {
 
 part_compat() {
 	build_gcc_tests tests/faults/host.so && run compat tests/blackbox/compat.sh
+}
+
+part_compat_ends() {
+	build_gcc_tests tests/faults/host.so || return
+	run compat tests/blackbox/compat.sh ends
+	run old_data tests/blackbox/old_data.sh
 }
 
 part_alerts() {
@@ -506,6 +560,6 @@ part_kafka() {
 }
 
 mkdir -p "$logs" && touch "$logs/started" "$logs/skipped" || exit
-export -f as_one_test run_with_tsan run_with_valgrind run_with_llhttp run_fuzzer run_with_coverage
+export -f as_one_test run_with_valgrind run_with_llhttp run_fuzzer run_with_coverage
 "part_$part"
 finish_part

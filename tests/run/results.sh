@@ -97,16 +97,16 @@ run_check() {
 # Counts the skips by reason. In CI, only those parts may skip whose tests the part gcc runs too, as root and without sanitizers.
 report_skips() {
 	case $part in
-	asan | tsan | valgrind | coverage) return ;;
+	asan | asan_quick | tsan | valgrind | coverage) return ;;
 	esac
 	sed -E 's/^([^ ]+ ){3}([^:]|:[^ ])*: //' "$logs/skipped" | sort | uniq -c | sort -rn | sed -E 's/[0-9]+/& skipped:/'
-	if [[ -n ${CI:-} && $part != everyday && $1 -gt 0 ]]; then
+	if [[ -n ${CI:-} && $part != everyday && $part != readme && $1 -gt 0 ]]; then
 		echo "FAILED $part: in CI, this part must skip no test" | cat - "$logs/skipped" >>"$logs/failures"
 		failed=$((failed + $1))
 	fi
 }
 
-# Prints the line of the part, and leaves its sums.
+# Prints the line of the part, and leaves its sums. Fails if a test has failed.
 finish_part() {
 	local skipped note=
 	skipped=$(wc -l <"$logs/skipped")
@@ -120,4 +120,5 @@ finish_part() {
 	printf '%-9s %5d passed, %d failed, %d skipped in %d s%s\n' "$part" $passed $failed "$skipped" $SECONDS "$note"
 	echo "$passed $failed $skipped" >"$logs/sums"
 	rm -f "$logs/doing"
+	[ $failed -eq 0 ]
 }

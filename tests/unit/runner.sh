@@ -1,5 +1,6 @@
 #!/bin/bash
-# Checks the lists of ./runtests, the linters' cache, and the number of jobs that make starts. Runs in the build directory.
+# Checks the gate and the lists of ./runtests, the linters' cache, and the number of jobs that make starts.
+# Runs in the build directory.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -50,18 +51,72 @@ skips_are_counted_by_reason_before_the_failures() {
 	[[ $(finish_with_skips gcc) == *'must skip no test'* ]]
 }
 
-each_long_part_says_when_to_run_it() {
-	"$top/runtests" --help >usage
-	sed -n "s/^long+\?='\(.*\)'/\1/p" "$top/runtests" | xargs -n 1 | sort >parts
-	awk '$1 == "after:" { print part } /^  [a-z]/ { part = $1 }' usage | sort | diff parts -
+list_parts() {
+	"$top/runtests" --parts | awk '/^  [a-z]/ { print $1 }'
 }
 
 # The arguments are checked in order, so --help ends the run after the last part.
 each_part_can_be_named() {
 	local parts
-	mapfile -t parts < <("$top/runtests" --help | awk '/^  [a-z]/ { print $1 }')
-	[ ${#parts[@]} -gt 0 ]
+	mapfile -t parts < <(list_parts)
 	"$top/runtests" "${parts[@]}" --help >/dev/null
+	sed -n 's/^part_\([a-z0-9_]*\)() {$/\1/p' "$top/tests/run/part.sh" | sort | diff - <(list_parts | sort)
+}
+
+the_help_fits_one_screen() {
+	"$top/runtests" --help >usage
+	[ "$(wc -l <usage)" -lt 24 ]
+	[ "$(wc -L <usage)" -le 80 ]
+	grep -q -e --parts usage
+}
+
+# run_faked ARGUMENT...: runs ./runtests with parts that only note their names in the file ran. The part $failing fails.
+run_faked() {
+	mkdir -p tests/run bin
+	sed 's|/etc/os-release|os-release|' "$top/runtests" >runtests
+	echo VERSION_CODENAME=bookworm >os-release
+	printf '%s() { :; }\n' need_{linux,plain_path,packages,tools} uses_dpkg >tests/packages.sh
+	echo '#!/bin/sh' >bin/autoreconf
+	cat >tests/run/part.sh <<-EOF
+		#!/bin/bash
+		part=\$1 logs=build/log/\$1
+		. "$top/tests/run/results.sh"
+		mkdir -p \$logs && touch \$logs/skipped && echo \$1 >>ran
+		run test as_one_test test \$1 != "${failing:-}"
+		finish_part
+	EOF
+	chmod +x bin/autoreconf tests/run/part.sh
+	: >ran
+	PATH=$PWD/bin:$PATH CI=true LOGBROKER_TEST_START=7 bash runtests "$@" >out.err
+}
+
+each_part_outside_the_gate_says_when_to_run_it() {
+	run_faked gate
+	list_parts | grep -vxF -f ran -e everyday >outside
+	"$top/runtests" --parts | awk '$1 == "after:" { print part } /^  [a-z]/ { part = $1 }' | diff outside -
+}
+
+the_gate_stops_at_the_first_failure_and_names_the_command() {
+	failing=lint has_status 1 run_faked gate
+	[ "$(xargs <ran)" = 'guard lint' ]
+	grep -qx 'to repeat that, run: CI=true LOGBROKER_TEST_START=7 ./runtests lint' out.err
+	[ "$(tail -n 1 out.err)" = '1 passed, 1 failed, 0 skipped' ]
+}
+
+each_part_of_the_gate_can_fail_it() {
+	local part parts
+	run_faked gate
+	mapfile -t parts <ran
+	[ "${parts[*]:0:6}" = 'guard lint tree readme gcc asan_quick' ]
+	for part in "${parts[@]}"; do
+		failing=$part has_status 1 run_faked gate
+		failing=$part has_status 1 run_faked "$part"
+	done
+}
+
+all_runs_each_part_that_is_no_sample_and_not_long_after_a_failure() {
+	failing=gcc has_status 1 run_faked all
+	list_parts | sed '/^tables$/,$d' | grep -vxE 'everyday|readme|guard|asan_quick|compat_ends' | sort | diff - <(sort ran)
 }
 
 # a_nested_make_gets OPTION [OPTION OF THE FIRST MAKE...]: automake nests make in this way for check, install and dist.
@@ -121,8 +176,12 @@ check a_wrong_exception_fails 'typo tests/unit/test_a.c is slow' 'the list typo'
 check a_wrong_exception_fails 'valgrind tests/unit/test_a.c' 'add the reason'
 check each_costly_test_exists
 check skips_are_counted_by_reason_before_the_failures
-check each_long_part_says_when_to_run_it
 check each_part_can_be_named
+check the_help_fits_one_screen
+check each_part_outside_the_gate_says_when_to_run_it
+check the_gate_stops_at_the_first_failure_and_names_the_command
+check each_part_of_the_gate_can_fail_it
+check all_runs_each_part_that_is_no_sample_and_not_long_after_a_failure
 for input in tests/{a,b,c}.sh; do
 	check lint_repeats_after_a_change_to "$input" tests/a.sh shellcheck
 done
