@@ -5,4 +5,5 @@ libcommon_a_SOURCES += \
 	%D%/record.c %D%/record.h %D%/signature.c %D%/signature.h %D%/topics.c %D%/topics.h %D%/units.c %D%/units.h \
 	%D%/utf8.c %D%/utf8.h %D%/access.c %D%/access.h %D%/alarm.c %D%/alarm.h %D%/room.c %D%/room.h \
 	%D%/container.c %D%/container.h %D%/roster.c %D%/roster.h %D%/silence.c %D%/silence.h %D%/number.c %D%/number.h \
-	%D%/hostport.c %D%/hostport.h %D%/array.h %D%/foreign.c %D%/foreign.h %D%/spelling.c %D%/spelling.h
+	%D%/hostport.c %D%/hostport.h %D%/array.h %D%/foreign.c %D%/foreign.h %D%/spelling.c %D%/spelling.h \
+	%D%/backup_problem.c %D%/backup_problem.h
