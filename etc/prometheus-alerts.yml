@@ -261,7 +261,7 @@ groups:
           severity: warning
         annotations:
           summary: The backup of {{ $labels.instance }} has not succeeded for at least {{ $value | humanizeDuration }}
-          description: Check that "logbroker backup --continuous" runs, and read its log. "logbroker status" shows its last report.
+          description: Run "logbroker status" for the cause. Check that "logbroker backup --continuous" runs, and read its log.
 
       - alert: LogbrokerRestartPending
         expr: logbroker_restart_pending == 1

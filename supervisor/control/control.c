@@ -370,6 +370,8 @@ begin_trim(void *context, struct http_request *request, int64_t number)
 
 /* ---- reports of the continuous backup ---- */
 
+#define PROBLEM_LIST_BYTES 1024	/* several times the length of all names together */
+
 /* Sets *number to -1 if the parameter is absent. Returns false if it is invalid. http_number takes too few digits for a size. */
 static bool
 read_parameter(const struct http_request *request, const char *name, int64_t max, int64_t *number)
@@ -388,6 +390,10 @@ read_parameter(const struct http_request *request, const char *name, int64_t max
 static const char *
 read_backup_report(const struct http_request *request, struct backup_report *report)
 {
+	char names[PROBLEM_LIST_BYTES] = "";
+
+	http_text(request, "problems", names, sizeof(names));
+	report->problems = backup_parse_problems(names);
 	if (!read_parameter(request, "age_ms", BACKUP_AGE_MAX_MS, &report->age_ms))
 		return "age_ms must be a whole number of milliseconds, up to 100 years";
 	if (!read_parameter(request, "copied_bytes", INT64_MAX, &report->copied_bytes))

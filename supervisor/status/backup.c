@@ -1,7 +1,21 @@
 /* See backup.h. */
 #include "supervisor/status/backup.h"
 
+#include <string.h>
+
 #include "common/clock.h"
+
+struct backup_problem_set
+backup_parse_problems(char *names)
+{
+	struct backup_problem_set problems = { 0 };
+
+	for (const char *name; (name = strsep(&names, ",")) != NULL;)
+		for (int i = 0; i < BACKUP_PROBLEM_COUNT; i++)
+			if (strcmp(name, backup_problems[i].name) == 0)
+				problems.has[i] = true;
+	return problems;
+}
 
 void
 backup_take_report(struct backup *backup, const struct backup_report *report, int64_t now_ns)
@@ -10,6 +24,7 @@ backup_take_report(struct backup *backup, const struct backup_report *report, in
 	backup->reported_ns = now_ns;
 	backup->copied_bytes = report->copied_bytes;
 	backup->total_bytes = report->total_bytes;
+	backup->problems = report->problems;
 	if (report->age_ms < 0)
 		return;
 	backup->is_age_known = true;
@@ -32,5 +47,6 @@ backup_make_view(const struct backup *backup, int64_t max_age_ms, int64_t starte
 		.report_age_ns = backup->has_report ? now_ns - backup->reported_ns : -1,
 		.copied_bytes = backup->copied_bytes,
 		.total_bytes = backup->total_bytes,
+		.problems = backup->problems,
 	};
 }

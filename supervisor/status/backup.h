@@ -5,12 +5,19 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/backup_problem.h"
+
 #define BACKUP_AGE_MAX_MS (36500 * INT64_C(86400000))	/* 100 years, so that sums in nanoseconds cannot overflow */
 
-/* A member is -1 if the report leaves it out. */
+struct backup_problem_set {
+	bool has[BACKUP_PROBLEM_COUNT];
+};
+
+/* A number is -1 if the report leaves it out. */
 struct backup_report {
 	int64_t age_ms;
 	int64_t copied_bytes, total_bytes;
+	struct backup_problem_set problems;
 };
 
 /* All zero before the first report. Times are CLOCK_MONOTONIC. */
@@ -19,6 +26,7 @@ struct backup {
 	int64_t reported_ns;
 	int64_t round_ns;	/* the start of the last complete round; negative if that was before the boot */
 	int64_t copied_bytes, total_bytes;
+	struct backup_problem_set problems;	/* of the last report */
 };
 
 struct backup_view {
@@ -30,7 +38,11 @@ struct backup_view {
 	int64_t max_age_ns;	/* 0 = off */
 	int64_t report_age_ns;	/* -1 = no report */
 	int64_t copied_bytes, total_bytes;	/* valid if is_copying */
+	struct backup_problem_set problems;
 };
+
+/* Parses names with commas between them, and overwrites the commas. Ignores unknown names, which a later release may send. */
+struct backup_problem_set backup_parse_problems(char *names);
 
 void backup_take_report(struct backup *backup, const struct backup_report *report, int64_t now_ns);
 

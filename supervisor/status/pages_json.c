@@ -218,6 +218,25 @@ put_gateway(struct page *page, const struct gateway_report *gateway)
 }
 
 static void
+put_backup_problems(struct page *page, const struct backup_problem_set *problems)
+{
+	const char *opening = "{";
+
+	page_put_text(page, ",\"problems\":[");
+	for (int i = 0; i < BACKUP_PROBLEM_COUNT; i++) {
+		if (!problems->has[i])
+			continue;
+		page_put_text(page, opening);
+		put_string(page, "name", backup_problems[i].name);
+		put_truth(page, "late", backup_problems[i].is_late);
+		put_string(page, "text", backup_problems[i].text);
+		page_put(page, "}", 1);
+		opening = ",{";
+	}
+	page_put(page, "]", 1);
+}
+
+static void
 put_backup(struct page *page, const struct backup_view *backup)
 {
 	put_name(page, "backup");
@@ -231,6 +250,7 @@ put_backup(struct page *page, const struct backup_view *backup)
 	put_seconds(page, "report_age_seconds", backup->report_age_ns, backup->report_age_ns >= 0);
 	put_number_or_null(page, "copied_bytes", backup->copied_bytes, backup->is_copying);
 	put_number_or_null(page, "total_bytes", backup->total_bytes, backup->is_copying);
+	put_backup_problems(page, &backup->problems);
 	page_put(page, "}", 1);
 }
 

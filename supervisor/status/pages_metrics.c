@@ -206,6 +206,9 @@ put_backup(struct page *page, const struct backup_view *backup)
 		put_single(page, "backup_copied_bytes", "Bytes that the backup's first copy has sent.", backup->copied_bytes);
 		put_single(page, "backup_copy_size_bytes", "Size of the backup's whole first copy.", backup->total_bytes);
 	}
+	put_head(page, "backup_problem", "1 if the last report of the continuous backup names this problem.");
+	for (int i = 0; i < BACKUP_PROBLEM_COUNT; i++)
+		page_print(page, "logbroker_backup_problem{name=\"%s\"} %d\n", backup_problems[i].name, backup->problems.has[i]);
 }
 
 static void

@@ -182,6 +182,15 @@ put_backup(struct tables *tables)
 	page_print(&tables->page, "; last report %s ago\n", duration(age, backup->report_age_ns / CLOCK_NS_PER_S));
 }
 
+static void
+put_backup_problems(struct page *page, const struct backup_problem_set *problems)
+{
+	for (int i = 0; i < BACKUP_PROBLEM_COUNT; i++)
+		if (problems->has[i])
+			page_print(page, "NOTICE       the backup is %s: %s\n", backup_problems[i].is_late ? "late" : "doubtful",
+			    backup_problems[i].text);
+}
+
 static const char *const shortage_texts[BOARD_SHORTAGE_COUNT] = {
 	[BOARD_SPACE] = "no space left in data_dir; free some, or delete old records with logbroker trim",
 	[BOARD_INODES] = "no inodes left in data_dir; see df -i",
@@ -302,6 +311,7 @@ put_notices(struct tables *tables)
 	if (view->backup.is_overdue)
 		page_put_text(&tables->page, "NOTICE       no complete backup within max_backup_age; "
 		    "check that logbroker backup --continuous runs, and read its log\n");
+	put_backup_problems(&tables->page, &view->backup.problems);
 	if (view->config_invalid)
 		page_put_text(&tables->page, "NOTICE       broker.ini has an error, so the next start may fail or refuse clients; "
 		    "logbroker reload names it\n");

@@ -48,6 +48,36 @@ START_TEST(the_progress_of_a_large_copy_lasts_until_the_next_report)
 }
 END_TEST
 
+START_TEST(each_report_replaces_the_problems_and_the_broker_stays_healthy)
+{
+	broker_start(&broker, NULL);
+	expect_answer("POST /backup?age_ms=0&problems=unreadable,unreachable,unreadable", 200, NULL);
+	admin_wait_page(&broker, "/status.json", "\"},{\"name\":\"unreadable\",\"late\":false,");
+	admin_run(&broker, "logbroker status >status; grep '^NOTICE       the backup is late: .*unreachable' status; "
+	    "test $(grep -c '^NOTICE       the backup is doubtful: ' status) = 1");
+	admin_run(&broker, "logbroker status --check");
+	expect_answer("POST /backup?problems=rival", 200, NULL);
+	admin_wait_page(&broker, "/metrics", "{name=\"rival\"} 1");
+	admin_wait_page(&broker, "/metrics", "{name=\"unreadable\"} 0");
+	expect_answer("POST /backup", 200, NULL);
+	admin_wait_page(&broker, "/status.json", "\"problems\":[]");
+	session_end();
+}
+END_TEST
+
+START_TEST(unknown_problems_are_ignored)
+{
+	broker_start(&broker, NULL);
+	expect_answer("POST /backup?problems=,stop,stopped_again,RIVAL,,%3Cb%3E", 200, NULL);
+	admin_wait_page(&broker, "/status.json", "\"problems\":[]");
+	expect_answer("POST /backup?problems=from_a_later_release%2Cbehind", 200, NULL);
+	admin_wait_page(&broker, "/status.json", "\"problems\":[{\"name\":\"behind\",");
+	expect_answer("POST /backup?problems=", 200, NULL);
+	admin_wait_page(&broker, "/status.json", "\"problems\":[]");
+	session_end();
+}
+END_TEST
+
 START_TEST(a_refused_report_changes_nothing)
 {
 	static const char *const refusals[][2] = {
@@ -84,6 +114,8 @@ main(void)
 	tcase_add_test(tests, a_backup_that_never_ran_is_late_but_the_broker_is_healthy);
 	tcase_add_test(tests, a_reload_sets_and_removes_the_limit_and_keeps_the_age);
 	tcase_add_test(tests, the_progress_of_a_large_copy_lasts_until_the_next_report);
+	tcase_add_test(tests, each_report_replaces_the_problems_and_the_broker_stays_healthy);
+	tcase_add_test(tests, unknown_problems_are_ignored);
 	tcase_add_test(tests, a_refused_report_changes_nothing);
 	return broker_main(suite);
 }

@@ -293,7 +293,7 @@ expect_metrics_in(const struct metrics *metrics, const struct metrics *in, const
 static void
 expect_values(const char *text, const char *section)
 {
-	static const char *const labels[] = { "reason=\"", "cause=\"", "op=\"", "api=\"", "path=\"" };
+	static const char *const labels[] = { "reason=\"", "cause=\"", "op=\"", "api=\"", "path=\"", "name=\"" };
 
 	for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++)
 		for (const char *at = strstr(text, labels[i]); at != NULL; at = strstr(at + 1, labels[i])) {
@@ -316,7 +316,7 @@ start_with_reader(void)
 	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1,
 	    .broker = "show_readers = yes\nmax_backup_age = 1h\n", .gateway = "" });
 	control.fd = wire_connect_unix(broker.control_path);
-	ck_assert_int_eq(web_ask(&control, "POST /backup?copied_bytes=1&total_bytes=2", NULL, NULL), 200);
+	ck_assert_int_eq(web_ask(&control, "POST /backup?copied_bytes=1&total_bytes=2&problems=behind", NULL, NULL), 200);
 	web_close(&control);
 	web_expect_answer("GET /topics/t/0?offset=0", "", NULL, 200, "");
 }

@@ -272,6 +272,8 @@ START_TEST(no_backup_is_shown_without_a_report_or_a_limit)
 }
 END_TEST
 
+#define REPORT(age, copied, total) { .age_ms = (age), .copied_bytes = (copied), .total_bytes = (total) }
+
 /* The broker starts at second 50, the reports come at seconds 80 and 90, and the pages show second 100. */
 static const struct backup_row {
 	int64_t max_age_ms;
@@ -282,19 +284,19 @@ static const struct backup_row {
 } backups[] = {
 	{ 50000, 0, { { 0 } }, false, "no report since the broker started 50s ago", "backup_age_seconds 50.000",
 	    "\"backup\":{\"age_seconds\":50.000000,\"age_known\":false,\"max_age_seconds\":50.000000,\"overdue\":false,"
-	    "\"report_age_seconds\":null,\"copied_bytes\":null,\"total_bytes\":null}," },
+	    "\"report_age_seconds\":null,\"copied_bytes\":null,\"total_bytes\":null,\"problems\":[]}," },
 	{ 49999, 0, { { 0 } }, true, "no report since", "backup_max_age_seconds 49.999", "\"overdue\":true" },
-	{ 0, 1, { { -1, -1, -1 } }, false, "not complete yet; last report 20s ago", "backup_age_known 0",
+	{ 0, 1, { REPORT(-1, -1, -1) }, false, "not complete yet; last report 20s ago", "backup_age_known 0",
 	    "\"max_age_seconds\":null" },
-	{ 30000, 1, { { -1, 1024, 4096 } }, true, "not complete yet; copied 1.0 KiB of 4.0 KiB;", "backup_copied_bytes 1024",
+	{ 30000, 1, { REPORT(-1, 1024, 4096) }, true, "not complete yet; copied 1.0 KiB of 4.0 KiB;", "backup_copied_bytes 1024",
 	    "\"copied_bytes\":1024,\"total_bytes\":4096" },
-	{ 0, 1, { { 0, 0, 7 } }, false, "20s old; copied 0 B of 7 B;", "backup_copy_size_bytes 7", "\"age_known\":true" },
-	{ 30000, 2, { { -1, 1, 2 }, { 1500, -1, -1 } }, false, "11s old; last report 10s ago", "backup_age_known 1",
+	{ 0, 1, { REPORT(0, 0, 7) }, false, "20s old; copied 0 B of 7 B;", "backup_copy_size_bytes 7", "\"age_known\":true" },
+	{ 30000, 2, { REPORT(-1, 1, 2), REPORT(1500, -1, -1) }, false, "11s old; last report 10s ago", "backup_age_known 1",
 	    "\"report_age_seconds\":10.000000,\"copied_bytes\":null" },
-	{ 15000, 2, { { 0, -1, -1 }, { -1, -1, -1 } }, true, "20s old; last report 10s ago", "backup_age_seconds 20.000",
+	{ 15000, 2, { REPORT(0, -1, -1), REPORT(-1, -1, -1) }, true, "20s old; last report 10s ago", "backup_age_seconds 20.000",
 	    "\"age_known\":true" },
-	{ 0, 2, { { 0, -1, -1 }, { BACKUP_AGE_MAX_MS, -1, -1 } }, false, "36500d 0h old", "backup_age_seconds 3153600010.000",
-	    "\"age_seconds\":3153600010.000000" },
+	{ 0, 2, { REPORT(0, -1, -1), REPORT(BACKUP_AGE_MAX_MS, -1, -1) }, false, "36500d 0h old",
+	    "backup_age_seconds 3153600010.000", "\"age_seconds\":3153600010.000000" },
 };
 
 START_TEST(the_backup_is_shown_as_reported_and_never_fails_health)
@@ -317,6 +319,35 @@ START_TEST(the_backup_is_shown_as_reported_and_never_fails_health)
 	ck_assert_int_eq(strstr(metrics, "backup_max_age") != NULL, row->max_age_ms > 0);
 	ck_assert_int_eq(strstr(metrics, "backup_copied") != NULL, strstr(row->text, "copied") != NULL);
 	ck_assert_ptr_nonnull(strstr(json, row->json));
+	free(render(pages_health, 200));
+	free(text);
+	free(metrics);
+	free(json);
+}
+END_TEST
+
+START_TEST(each_problem_of_the_backup_is_shown_alone_and_never_fails_health)
+{
+	const struct backup_problem_row *row = &backup_problems[_i];
+	struct backup backup = { .has_report = true };
+	char *text, *metrics, *json, line[256];
+
+	snprintf(line, sizeof(line), "%s", row->name);
+	backup.problems = backup_parse_problems(line);
+	view.backup = backup_make_view(&backup, 0, 0, view.now_ns);
+	text = render(render_text_without_rates, 0);
+	metrics = render(pages_metrics, 0);
+	json = render(pages_status_json, 0);
+	snprintf(line, sizeof(line), "NOTICE       the backup is %s: %s", row->is_late ? "late" : "doubtful", row->text);
+	assert_line(text, line);
+	snprintf(line, sizeof(line), "\"problems\":[{\"name\":\"%s\",\"late\":%s,\"text\":\"%s\"}]}", row->name,
+	    row->is_late ? "true" : "false", row->text);
+	ck_assert_msg(strstr(json, line) != NULL, "%s", json);
+	for (int i = 0; i < BACKUP_PROBLEM_COUNT; i++) {
+		snprintf(line, sizeof(line), "logbroker_backup_problem{name=\"%s\"} %d", backup_problems[i].name, i == _i);
+		assert_line(metrics, line);
+		ck_assert_int_eq(strstr(text, backup_problems[i].text) != NULL, i == _i);
+	}
 	free(render(pages_health, 200));
 	free(text);
 	free(metrics);
@@ -769,6 +800,7 @@ main(void)
 	tcase_add_test(small, health_names_each_reason);
 	tcase_add_test(small, no_backup_is_shown_without_a_report_or_a_limit);
 	tcase_add_loop_test(small, the_backup_is_shown_as_reported_and_never_fails_health, 0, sizeof(backups) / sizeof(backups[0]));
+	tcase_add_loop_test(small, each_problem_of_the_backup_is_shown_alone_and_never_fails_health, 0, BACKUP_PROBLEM_COUNT);
 	tcase_add_test(small, the_gateway_is_shown_only_when_it_is_on);
 	tcase_add_test(small, D03_health_stays_green_while_a_worker_is_replaced);
 	tcase_add_test(small, bug_L1_a_hung_worker_is_not_healthy);
