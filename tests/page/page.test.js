@@ -135,6 +135,33 @@ describe("the live page", { concurrency: 6 }, () => {
 		});
 	});
 
+	it("names why a backup is late, and warns only when it is overdue", async (test) => {
+		const broker = await Broker.create(test, "events = 1", "max_backup_age = 1h");
+		await broker.reportBackup("age_ms=0&problems=unreachable");
+		await withPage(broker.url, {}, async (page) => {
+			await see(page, "#backup", "The backup is late: the destination is unreachable");
+			await see(page, "#health.good", "Healthy");
+			await broker.reportBackup(`age_ms=${3 * 3600000}&problems=unreachable,partition,folder_waits`);
+			await see(page, "#sentence", /3 hours old: the destination is unreachable[^;]*; a partition [^;]*$/);
+			await see(page, "#details", "the backup is doubtful: the next full copy");
+			await takeScreenshot(page, "backup-causes");
+		});
+	});
+
+	it("warns of a doubtful backup without max_backup_age, until the doubt ends", async (test) => {
+		const broker = await Broker.create(test, "events = 1");
+		await broker.reportBackup("age_ms=0&problems=unreadable");
+		await withPage(broker.url, PHONE, async (page) => {
+			await see(page, "#health.warning", "Serving, but the backup is doubtful: its writer cannot read");
+			await see(page, "#advice", "Next step: read the log");
+			await see(page, "#backup", "The backup is doubtful: its writer cannot read");
+			await takeScreenshot(page, "backup-doubtful");
+			await broker.reportBackup("age_ms=0");
+			await see(page, "#health.good", "Healthy");
+			assert.doesNotMatch(await page.innerText("#backup"), /doubtful/);
+		});
+	});
+
 	it("reports that the broker or the gateway refuses connections", async (test) => {
 		const broker = await Broker.create(test, "events = 1\n[gateway]\nlisten = 127.0.0.1:0", "max_connections = 8");
 		const { gateway } = await (await fetch(`${broker.url}status.json`)).json();

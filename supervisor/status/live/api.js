@@ -11,8 +11,9 @@
  *     buffer_bytes: number, records_appended: number, records_read: number}} Gateway
  * @typedef {{topic: string, reader: ?string, lag: number, partitions: number, topic_partitions: number,
  *     records_per_second: number, idle_seconds: number, overtaken: boolean}} Consumer
+ * @typedef {{name: string, late: boolean, text: string}} BackupProblem
  * @typedef {{age_seconds: number, age_known: boolean, max_age_seconds: ?number, overdue: boolean, report_age_seconds: ?number,
- *     copied_bytes: ?number, total_bytes: ?number}} Backup
+ *     copied_bytes: ?number, total_bytes: ?number, problems: BackupProblem[]}} Backup
  * @typedef {{version: string, uptime_seconds: number, ready: boolean, stopping: boolean, data_free_bytes: ?number,
  *     connections: {open: number}, restart_pending: string[], workers: Worker[], partitions: Partition[],
  *     gateway: ?Gateway, max_connections: number, config_invalid: boolean, consumers: ?Consumer[], consumers_omitted?: number,

@@ -1,5 +1,5 @@
 // The card of the continuous backup. It is hidden unless a backup has reported or max_backup_age expects one.
-import { find, setText } from "./dom.js";
+import { find, setChildren, setText } from "./dom.js";
 import * as format from "./format.js";
 
 /** @import {Backup} from "./api.js" */
@@ -37,5 +37,7 @@ export function showBackup(backup) {
 	find("#backup-age").classList.toggle("warning", backup.overdue);
 	find("#backup .bar").hidden = backup.copied_bytes === null;
 	find("#bar-copied").style.width = `${100 * (backup.copied_bytes ?? 0) / (backup.total_bytes || 1)}%`;
+	setChildren(find("#backup-problems"), "p", backup.problems,
+		(line, { late, text }) => setText(line, `The backup is ${late ? "late" : "doubtful"}: ${text}.`));
 	setText(find("#backup-notes"), [...listNotes(backup)].join(" "));
 }

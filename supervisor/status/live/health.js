@@ -3,7 +3,7 @@ import { find, setChildren, setText } from "./dom.js";
 import * as format from "./format.js";
 
 /**
- * @import {Snapshot} from "./api.js"
+ * @import {Backup, Snapshot} from "./api.js"
  * @import {Forecast} from "./disk.js"
  * @import {SpaceUser, TopicRow} from "./rows.js"
  * @typedef {{tone: "good" | "warning" | "bad" | "lost", sentence: string, details: string[], advice?: string[]}} Health
@@ -26,6 +26,7 @@ const NEXT_STEPS = [
 	[/refuses new connections/, 'run "journalctl -u logbroker -g max_connections" for the address with the most connections'],
 	[/refuses new followers/, 'run "logbroker clients" to look for a leak, or raise max_connections'],
 	[/^unread records/, 'run "logbroker clients" to find the reader; make it faster, or keep records for longer'],
+	[/^the backup is doubtful/, 'read the log of "logbroker backup --continuous"; see logbroker-backup(7)'],
 	[/^the backup/, 'check that "logbroker backup --continuous" runs, and read its log; see logbroker-backup(7)'],
 	[/^/, 'run "logbroker status", and see "Health and status" in logbroker-operations(7)'],
 ];
@@ -49,6 +50,20 @@ function* listProblems({ status, problems, logs }) {
 }
 
 /**
+ * A cause of lateness is no warning by itself, because a short outage is normal. The age never shows a doubt.
+ * @param {Backup} backup
+ */
+function* listBackupWarnings({ overdue, age_known: isAgeKnown, age_seconds: seconds, problems }) {
+	if (overdue) {
+		const age = format.duration(seconds);
+		const state = isAgeKnown ? `is ${age} old` : `has not succeeded since the broker started ${age} ago`;
+		const causes = problems.filter((problem) => problem.late).map((problem) => problem.text).join("; ");
+		yield causes ? `the backup ${state}: ${causes}` : `the backup ${state}`;
+	}
+	yield* problems.filter((problem) => !problem.late).map((problem) => `the backup is doubtful: ${problem.text}`);
+}
+
+/**
  * @param {Snapshot} snapshot
  * @param {Forecast} forecast
  */
@@ -60,11 +75,8 @@ function* listWarnings({ status, history, logs }, forecast) {
 		const place = overtaken.length === 1 ? overtaken[0] : format.count(overtaken.length, "partition");
 		yield `unread records of ${place} were removed: a reader was overtaken`;
 	}
-	if (status.backup?.overdue) {
-		const age = format.duration(status.backup.age_seconds);
-		yield status.backup.age_known ? `the backup is ${age} old` :
-			`the backup has not succeeded since the broker started ${age} ago`;
-	}
+	if (status.backup)
+		yield* listBackupWarnings(status.backup);
 	for (const { worker, state, last_restart: last, old_settings: outdated } of status.workers) {
 		if (state === "serving" && last && last.reason !== "requested" &&
 			history.unix_ms / 1000 - last.unix_seconds < RECENT_S)
