@@ -123,7 +123,7 @@ lock_take(struct lock *lock, const char *data_dir)
 	if (fd < 0) {
 		log_error("cannot open %s/lock: %s%s%s", lock->data_dir, strerror(errno), room_explain_path(path, errno),
 		    errno == EISDIR ?
-		    "; logbroker restore has not finished here; if it was interrupted, empty the directory and restore again" :
+		    "; logbroker restore has not finished here; if it was interrupted, repeat it" :
 		    sandbox_advice(lock->data_dir, errno));
 		return LOCK_FAILED;
 	}

@@ -30,13 +30,16 @@ static const struct script scripts[] = {
 	    "ok\n", NULL },
 	{ "only an empty directory is filled", SETUP
 	    "lb backup b; mkdir -p r/lost+found; touch r/.mine; try lb restore b r; rm r/.mine; try lb restore b r",
-	    "exit 2\nt/0: start 0, end 0, 0 bytes copied\nexit 0\n", "r is not empty" },
+	    "exit 2\nt/0: start 0, end 0, 0 bytes copied\nexit 0\n", "r is not empty: it has '.mine'; restore" },
+	{ "the entry in the way is named without control characters", SETUP
+	    "lb backup b; mkdir r; touch \"r/$(printf 'a\\n\\033b')\"; try lb restore b r; try lb restore b b",
+	    "exit 2\nexit 2\n", "r is not empty: it has 'a??b'" },
 	{ "no broker starts on an unfinished restore", SETUP
 	    "put 1 3; lb backup b; rm calls; lb restore b r; cut -d' ' -f1 calls | uniq | xargs; broker stop\n"
-	    "for call in \"write $first\" 'rename t2-0' 'unlink lock'; do\n"
+	    "for call in \"write $first\" 'rename t2-0' 'rename restore.done'; do\n"
 	    "  rm -r data; at \"$call\" \"$die\" restore b data; timeout 60 logsupervisor -f broker.ini; echo exit $?\n"
 	    "done; rm -r data; try at \"write $first\" false restore b data; ls data; rm -r data; broker start",
-	    "fsync write syncfs fsync rename fsync unlink fsync\nexit 1\nexit 1\nexit 1\nexit 1\nlock\n",
+	    "fsync write syncfs fsync rename fsync rename fsync unlink fsync\nexit 1\nexit 1\nexit 1\nexit 1\nlock\n",
 	    "logbroker restore has not finished here" },
 	{ "every restored file and directory is flushed before it moves into place", SMALL_SEGMENTS
 	    "put 1 25; lb backup b; mkdir p; rm calls; lb restore b p/r; sed '/^rename/,$d' calls >flushed\n"

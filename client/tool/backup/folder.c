@@ -1,6 +1,7 @@
 /* See folder.h. */
 #include "client/tool/backup/folder.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -154,11 +155,25 @@ is_ignored(const char *name, const char *allowed)
 }
 
 int
+folder_refuse_entry(const struct folder *folder, const char *name, const char *advice)
+{
+	int clause = (int)strcspn(advice, ";");
+	char shown[2 * NAME_MAX];
+
+	snprintf(shown, sizeof(shown), "%.*s", (int)sizeof(shown) - 1, name);
+	for (char *p = shown; *p != '\0'; p++)
+		if (iscntrl((unsigned char)*p))
+			*p = '?';
+	tool_say("%s is not empty%.*s: it has '%s'%s", folder->path, clause, advice, shown, advice + clause);
+	return TOOL_USAGE;
+}
+
+int
 folder_expect_empty(const struct folder *folder, const char *allowed, const char *advice)
 {
 	DIR *dir = folder_list(folder, ".");
 	const struct dirent *entry;
-	int result = TOOL_USAGE;
+	int result;
 
 	if (dir == NULL)
 		return folder_fail(folder, "read", "");
@@ -166,7 +181,7 @@ folder_expect_empty(const struct folder *folder, const char *allowed, const char
 	while ((entry = readdir(dir)) != NULL && is_ignored(entry->d_name, allowed))
 		continue;
 	if (entry != NULL)
-		tool_say("%s is not empty%s", folder->path, advice);
+		result = folder_refuse_entry(folder, entry->d_name, advice);
 	else
 		result = errno == 0 ? TOOL_DONE : folder_fail(folder, "read", "");
 	closedir(dir);

@@ -93,7 +93,7 @@ stage_directory(struct restore *restore, struct catalog_dir *dir)
 static int
 fill_data(struct restore *restore)
 {
-	int result = staging_begin(&restore->staging);
+	int result = staging_begin(&restore->staging, NULL);
 
 	for (size_t i = 0; result == TOOL_DONE && i < restore->catalog.count; i++)
 		if (restore->catalog.dirs[i].count > 0)
@@ -101,7 +101,7 @@ fill_data(struct restore *restore)
 	if (result == TOOL_DONE)
 		result = staging_publish(&restore->staging, &restore->catalog);
 	if (result != TOOL_DONE)
-		tool_say("the restore is unfinished; empty %s and run it again", restore->staging.data.path);
+		tool_say("the restore into %s is unfinished; remove the cause and run it again", restore->staging.data.path);
 	return result;
 }
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "client/shared/moment.h"
+#include "client/tool/backup/inventory.h"
 #include "client/tool/backup/summary.h"
 #include "client/tool/continuous/points.h"
 #include "client/tool/continuous/positions.h"
@@ -264,7 +265,8 @@ open_positions(struct restorer *r)
 	mkdir(path, 0755);
 	if (folder_open(&r->positions, NULL, path, O_CREAT) != TOOL_DONE)
 		return TOOL_INTERNAL;
-	return folder_expect_empty(&r->positions, "", "; --positions must be a new or empty directory");
+	return inventory_check(inventory_select(&r->staging.stage, &r->positions),
+	    "; --positions must be a new or empty directory");
 }
 
 /* A failure removes the stage, so that the user can try another time at once. */
@@ -277,11 +279,23 @@ fill_stage(struct restorer *r)
 		result = apply_pieces(r);
 	if (result == TOOL_DONE)
 		result = rebuild_finish(&r->rebuild, &r->catalog);
-	if (result == TOOL_DONE && r->positions.fd != -1 && label_is_point(get_last_piece(r)))
-		result = positions_write(&r->rebuild.files, &r->positions);
 	if (result != TOOL_DONE)
-		folder_remove_tree(r->staging.data.fd, basename(r->staging.stage.path));
+		staging_cancel(&r->staging);
 	return result;
+}
+
+static int
+write_positions(const struct restorer *r)
+{
+	const struct fileset *set = &r->rebuild.files;
+	struct inventory inventory = inventory_select(&r->staging.stage, &r->positions);
+
+	if (inventory_begin(&inventory) != TOOL_DONE)
+		return TOOL_INTERNAL;
+	for (size_t i = 0; i < set->count; i++)
+		if (set->files[i].path[0] == '/')
+			inventory_add(&inventory, "", set->files[i].path + 1);
+	return inventory_end(&inventory) == TOOL_DONE ? positions_write(set, &r->positions) : TOOL_INTERNAL;
 }
 
 static void
@@ -331,9 +345,11 @@ restore_point(struct restorer *r)
 	if (result == TOOL_DONE && r->options->positions != NULL)
 		result = open_positions(r);
 	if (result == TOOL_DONE)
-		result = staging_begin(&r->staging);
+		result = staging_begin(&r->staging, r->positions.fd != -1 ? &r->positions : NULL);
 	if (result == TOOL_DONE)
 		result = fill_stage(r);
+	if (result == TOOL_DONE && r->positions.fd != -1 && label_is_point(get_last_piece(r)))
+		result = write_positions(r);
 	if (result == TOOL_DONE)
 		result = staging_publish(&r->staging, &r->catalog);
 	if (result == TOOL_DONE)
