@@ -21,10 +21,22 @@ an_unreadable_configuration_makes_the_backup_late() {
 	chmod 0 broker.ini
 	launch_writer
 	logs 'late: broker.ini is not copied'
+	eventually problems_are files
 	chmod 644 broker.ini
 	stop_writer
 	restore 0
 	cmp broker.ini restored/broker.ini
+}
+
+an_unreadable_data_directory_is_named_in_the_status() {
+	obey_modes
+	start_broker
+	chmod u-r data
+	launch_writer
+	eventually problems_are data_dir
+	chmod u+r data
+	eventually problems_are
+	stop_writer
 }
 
 a_file_server_may_show_its_snapshots() {
@@ -50,7 +62,8 @@ a_hanging_upload_shows_progress_and_is_not_repeated_for_a_stop() {
 }
 
 check a_single_copy_warns_of_a_name_that_looks_remote
-check_if can_obey_modes 'root cannot give up its rights' an_unreadable_configuration_makes_the_backup_late
+check_if can_obey_modes 'root cannot give up its rights' an_unreadable_configuration_makes_the_backup_late \
+    an_unreadable_data_directory_is_named_in_the_status
 check a_file_server_may_show_its_snapshots
 check a_hanging_upload_shows_progress_and_is_not_repeated_for_a_stop
 finish

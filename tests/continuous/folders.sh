@@ -61,21 +61,40 @@ only_the_running_time_counts_and_it_outlasts_a_restart() {
 }
 
 a_removed_topic_expires_with_its_folders() {
+	local old
 	start_broker
 	put 1 5 u
 	back_up
+	old=$(last_piece)
 	stop_broker
 	topics='t = 1' start_broker
 	start_writer
-	restore 0
-	holds 1 5 u
-	pass $((7 * day))
 	await_folder 2
+	logged_once "u-0 was removed or excluded.* 000001-.* expires on 2...-..-.. at the earliest"
+	restore 0 --at "${old##*/}"
+	holds 1 5 u
 	pass $((7 * day))
 	eventually folders_are 2 3
 	stop_writer
 	restore 0
 	[ ! -e restored/u-0 ]
+}
+
+a_backup_is_up_to_date_only_without_a_removed_partition() {
+	topics=$'t = 1\nu = 3' start_broker
+	put 1 5
+	back_up
+	stop_broker
+	rm -r data/u-2
+	topics=$'t = 1\nu = 2'
+	start_broker
+	start_writer
+	logged_once 'late: u-2 was removed'
+	logged_once 'up to date, in the folder 000002'
+	grep -q 'problems=new_copy' reports
+	stop_writer
+	restores 1 5
+	serve_restored
 }
 
 a_late_backup_deletes_nothing() {
@@ -169,20 +188,32 @@ a_repair_begins_a_folder_and_the_old_one_never_expires() {
 }
 
 # Each turn changes a position, so that each round sends a piece.
-has_second_group() {
+has_piece() {
 	echo "$EPOCHREALTIME" >job/position
-	compgen -G 'dest/*/000001/000001002-*' >/dev/null
+	compgen -G "dest/*/*/00000$1-*" >/dev/null
+}
+
+await_piece() {
+	[ -e silent ] || mkfifo silent
+	until has_piece "$1"; do
+		kill -0 "$writer"
+		read -rt 0.005 <>silent || :	# cheaper than sleep
+	done
+}
+
+# Sends a piece when an audit of the recent ones is due.
+audit_recent_pieces() {
+	pass $((4 * minute))
+	echo "$EPOCHREALTIME" >job/position
+	await_rounds
 }
 
 a_folder_continues_after_a_thousand_pieces() {
 	mkdir job
 	start_broker
 	start_writer --every 10ms --checkpoint job
-	mkfifo silent
-	until has_second_group; do
-		kill -0 "$writer"
-		read -rt 0.005 <>silent || :	# cheaper than sleep
-	done
+	await_piece 1002
+	audit_recent_pieces
 	stop_writer
 	put 1 5
 	back_up --checkpoint job
@@ -193,15 +224,37 @@ a_folder_continues_after_a_thousand_pieces() {
 	said "works is $(time_of dest/*/000000/000000998-*)"
 }
 
+# Piece 999 is no longer recent, so only the daily audit lists it.
+old_pieces_are_compared_daily_and_recent_ones_often() {
+	mkdir job
+	start_broker
+	put_noise 1000000	# keeps the daily turn away
+	start_writer --every 10ms --checkpoint job
+	await_piece 1101
+	audit_recent_pieces
+	rm dest/*/*/00000"$1"-*
+	audit_recent_pieces
+	if [ "$1" = 0999 ]; then
+		folders_are 1
+		pass $((23 * hour))
+	fi
+	logs 'is missing or short'
+	await_folder 2
+	stop_writer
+}
+
 check folders_turn_and_expire 168 168
 check folders_turn_and_expire 5 5 --keep 5h
 check folders_turn_and_expire 168 240 --keep 10d
 check a_folder_that_has_carried_twice_the_logs_turns_after_a_day
 check only_the_running_time_counts_and_it_outlasts_a_restart
 check a_removed_topic_expires_with_its_folders
+check a_backup_is_up_to_date_only_without_a_removed_partition
 check a_late_backup_deletes_nothing
 check a_closed_partition_holds_points_back_for_a_minute
 check a_missed_flush_holds_the_positions_back
 check a_repair_begins_a_folder_and_the_old_one_never_expires
 check a_folder_continues_after_a_thousand_pieces
+check old_pieces_are_compared_daily_and_recent_ones_often 0999
+check old_pieces_are_compared_daily_and_recent_ones_often 1000
 finish

@@ -183,6 +183,12 @@ back_up() {
 	stop_writer
 }
 
+# Like back_up, but without a last round, which may send a further point if the broker has written an index meanwhile.
+send_one_piece() {
+	start_writer --every 1h
+	kill_writer
+}
+
 succeeds_or_writer_ended() {
 	"$@" || has_ended "$writer"
 }
@@ -241,6 +247,12 @@ age_is() {
 	local age
 	age=$(curl -sS --unix-socket control.sock http://localhost/metrics | sed -n 's/^logbroker_backup_age_seconds //p')
 	test "${age%.*}" "$1" "$2"
+}
+
+# problems_are [NAME...]: those that the broker shows.
+problems_are() {
+	[ "$(curl -sS --unix-socket control.sock http://localhost/metrics |
+	    sed -n 's/^logbroker_backup_problem{name="\(.*\)"} 1$/\1/p' | xargs)" = "$*" ]
 }
 
 # The age of a late backup grows with the clock, although rounds run.

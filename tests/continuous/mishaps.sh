@@ -121,6 +121,7 @@ a_clone_that_runs_at_the_same_time_makes_the_backup_late() {
 	pass $day
 	logs 'another writer'
 	is_late
+	problems_are rival
 	stop_writer 7
 	both_ends_are_named_and_restorable "$(pieces | grep -vxFf <(cd clone && pieces) | tail -n 1)"
 }
@@ -150,10 +151,13 @@ a_rotten_segment_never_replaces_its_good_copy() {
 	pass $((8 * day))
 	send 16 25
 	has_status 1 has_point 2
+	problems_are folder_waits
+	grep -q 'the backup is doubtful' <(logbroker status)
 	restores 1 25
 	flip "$first_segment" 250
 	pass $hour
 	await_folder 2
+	eventually problems_are
 	stop_writer
 	restores 1 25
 }
@@ -166,6 +170,7 @@ a_rotten_new_record_is_not_sent() {
 	launch_writer
 	logs 'late: t-0: .*offset 20 is damaged'
 	is_late
+	problems_are partition
 	stop_writer 7
 	restore 7
 	said 't[-/]0'
@@ -184,8 +189,11 @@ a_lost_piece_begins_a_new_folder() {
 	restore 6
 	case $1 in
 	daily) pass $day ;;
+	recent)
+		pass $((4 * minute))
+		send 6 10 u ;;
 	start)
-		stop_writer
+		kill_writer
 		launch_writer ;;
 	outage)
 		mv dest away
@@ -196,6 +204,50 @@ a_lost_piece_begins_a_new_folder() {
 	await_folder 2
 	stop_writer
 	restores 1 20
+}
+
+# a_loss_before_the_stop_is_mended_in_the_last_round COMMAND...
+a_loss_before_the_stop_is_mended_in_the_last_round() {
+	start_with_a_copy
+	start_writer --every 1h
+	"$@" "$(last_piece)"
+	put 16 20
+	stop_writer
+	logged_once 'is missing or short'
+	folders_are 1 2
+	restores 1 20
+}
+
+a_loss_that_the_last_round_cannot_mend_gives_status_7() {
+	start_with_a_copy
+	start_writer --every 1h
+	rm "$(pieces | sed -n 1p)"
+	flip "$first_segment" 250
+	stop_writer 7
+	has_status 1 grep 'has all records' writer.err
+	problems_are stopped partition
+}
+
+# The check plays an upload that was stored although it failed, by copying the pending piece.
+a_stored_point_of_a_broken_new_folder_is_replaced_before_the_stop() {
+	obey_modes
+	start_with_a_copy
+	start_writer
+	flip "$first_segment" 250
+	pass $((7 * day))
+	logs 'new folder waits'
+	chmod a-w dest/000002-*/*
+	flip "$first_segment" 250
+	pass $minute
+	logs 'the destination is unavailable'
+	kill_writer
+	chmod u+w dest/000002-*/*
+	rm "$(pieces 2 | sed -n 1p)"
+	cp state/*.point dest/000002-*/000000
+	restore 6
+	start_writer --every 1h
+	restores 1 15
+	stop_writer
 }
 
 a_lost_last_piece_begins_a_new_folder() {
@@ -284,11 +336,17 @@ check two_folders_with_one_number_demand_a_choice
 check a_rotten_segment_never_replaces_its_good_copy
 check a_rotten_new_record_is_not_sent
 check a_lost_piece_begins_a_new_folder daily truncate -s -1
+check a_lost_piece_begins_a_new_folder recent rm
+check a_lost_piece_begins_a_new_folder recent truncate -s -1
 check a_lost_piece_begins_a_new_folder start rm
 check a_lost_piece_begins_a_new_folder outage rm
+check a_loss_before_the_stop_is_mended_in_the_last_round rm
+check a_loss_before_the_stop_is_mended_in_the_last_round truncate -s -1
+check a_loss_that_the_last_round_cannot_mend_gives_status_7
 check a_lost_last_piece_begins_a_new_folder rm
 check a_lost_last_piece_begins_a_new_folder truncate -s -1
 check a_lost_piece_in_the_new_folder_saves_the_old_one
 check a_clock_that_jumps_a_year_deletes_and_hides_nothing
-check_if can_obey_modes 'cannot drop the rights of root' a_refused_delete_warns_and_is_retried_daily
+check_if can_obey_modes 'cannot drop the rights of root' a_refused_delete_warns_and_is_retried_daily \
+    a_stored_point_of_a_broken_new_folder_is_replaced_before_the_stop
 finish

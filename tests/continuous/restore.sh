@@ -12,8 +12,7 @@ write_three_points() {
 	start_broker
 	for last in 5 15 25; do
 		put $((last > 5 ? last - 9 : 1)) $last
-		start_writer --every 1h
-		kill_writer
+		send_one_piece
 	done
 	mapfile -t points < <(pieces)
 	[ ${#points[@]} -eq 3 ]
@@ -92,6 +91,20 @@ at_takes_a_printed_time_or_a_piece() {
 	restore 8 --at 2d
 	said 'no point'
 	[ ! -e restored/t-0 ]
+}
+
+an_old_newest_point_gives_a_warning() {
+	start_broker
+	shift_clock $((-2 * hour - minute))
+	back_up
+	restore 0
+	said 'warning: the newest point of dest is 2 hours old'
+	restore 0 --at now
+	has_status 1 said 'hours old'
+	shift_clock $((-hour))
+	back_up
+	restore 0
+	has_status 1 said 'hours old'
 }
 
 list_shows_the_runs_of_points() {
@@ -213,6 +226,7 @@ check records_and_segments_keep_their_times
 check a_rebuilt_index_is_sent_anew
 check at_undoes_a_mistaken_trim
 check at_takes_a_printed_time_or_a_piece
+check an_old_newest_point_gives_a_warning
 check list_shows_the_runs_of_points
 check_if has_jq 'jq is missing' restore_and_list_write_json
 check a_torn_last_piece_is_left_out_with_a_warning

@@ -82,11 +82,12 @@ a_signal_sends_a_last_round() {
 a_round_is_one_piece_with_only_the_new_bytes() {
 	start_broker
 	put_noise 200000
-	back_up
+	send_one_piece
 	describe "$(pieces)" >before
 	put_noise 1000
 	put 1 5
-	back_up
+	send_one_piece
+	[ "$(pieces | wc -l)" -eq 2 ]
 	[ "$(pieces | tail -n +2 | xargs cat | wc -c)" -lt 5000 ]
 	describe "$(pieces | sed -n 1p)" | diff before -
 	has_status 1 grep -v '\.point$' <(pieces)
@@ -173,6 +174,25 @@ a_state_follows_a_moved_destination_and_refuses_another() {
 	restores 1 5
 }
 
+a_destination_that_is_not_empty_is_refused_by_name() {
+	start_broker
+	mkdir -p dest/@eaDir
+	exits 8 backup --continuous --state state dest
+	said 'dest is not empty.*it has @eaDir'
+	problems_are mismatch
+}
+
+a_long_round_reports_its_backlog() {
+	start_broker
+	back_up
+	put_noise 1100000
+	put_noise 1100000
+	start_writer
+	grep -q 'problems=behind' reports
+	eventually problems_are
+	stop_writer
+}
+
 the_two_kinds_of_backup_do_not_mix() {
 	start_broker
 	exits 0 backup nightly
@@ -220,7 +240,9 @@ an_unmounted_destination_is_an_outage() {
 	put 1 5
 	logs 'the destination is unavailable'
 	is_late
+	problems_are vanished
 	exits 0 status --check
+	grep -q 'late: the destination has no folder' <(logbroker status)
 	stop_writer 7
 	launch_writer
 	await_rounds 3
@@ -230,7 +252,9 @@ an_unmounted_destination_is_an_outage() {
 	mv disk dest
 	logs 'the destination is available again'
 	catches_up
+	problems_are
 	stop_writer
+	problems_are stopped
 	restores 1 5
 	folders_are 1
 }
@@ -249,6 +273,7 @@ only_the_last_part_of_a_path_is_created() {
 	[ ! -e missing ]
 }
 
+# the_writer_outlasts_a_full_disk DIRECTORY PROBLEM
 the_writer_outlasts_a_full_disk() {
 	mkdir "$1"
 	mount -t tmpfs -o size=1m none "$1"
@@ -261,6 +286,7 @@ the_writer_outlasts_a_full_disk() {
 	logs 'No space left'
 	is_late
 	logged_once "$1.* is unavailable"
+	problems_are "$2"
 	restores 1 5
 	rm "$1/filler"
 	logs "$1.* is available again"
@@ -280,6 +306,7 @@ the_largest_records_arrive_and_the_first_copy_reports_its_progress() {
 	stop_writer
 	grep -q 'copied_bytes=[1-9].*total_bytes=167' reports
 	[[ $(tail -n 1 reports) != *copied_bytes* ]]
+	has_status 1 grep behind reports
 	restore 0
 	logbroker dump --framing none restored/u-0 | cmp - <(cat wanted noise)
 }
@@ -297,6 +324,8 @@ check a_second_backup_takes_no_report_and_control
 check a_state_in_use_gives_status_9
 check a_damaged_state_gives_status_6
 check a_state_follows_a_moved_destination_and_refuses_another
+check a_destination_that_is_not_empty_is_refused_by_name
+check a_long_round_reports_its_backlog
 check the_two_kinds_of_backup_do_not_mix
 check the_writer_outlasts_a_stopped_broker
 check the_timeout_ends_a_last_round_with_a_frozen_broker
@@ -304,8 +333,8 @@ check an_unmounted_destination_is_an_outage missing
 check an_unmounted_destination_is_an_outage empty
 check only_the_last_part_of_a_path_is_created
 if [ "${1:-}" = isolated ]; then
-	check the_writer_outlasts_a_full_disk dest
-	check the_writer_outlasts_a_full_disk state
+	check the_writer_outlasts_a_full_disk dest unreachable
+	check the_writer_outlasts_a_full_disk state state_disk
 else
 	skip 'cannot mount' the_writer_outlasts_a_full_disk
 fi

@@ -32,8 +32,8 @@ compare_names(const void *a, const void *b)
 	return strverscmp(a, b);
 }
 
-static struct source_log *
-find_log(const struct source *source, const char *name)
+struct source_log *
+source_find_log(const struct source *source, const char *name)
 {
 	return source->count == 0 ? NULL : bsearch(name, source->logs, source->count, sizeof(*source->logs), compare_names);
 }
@@ -76,7 +76,7 @@ parse_metric_line(struct source *source, const char *line)
 	    &watermark) != 3)
 		return true;
 	snprintf(name, sizeof(name), "%s-%d", topic, partition);
-	if ((log = find_log(source, name)) != NULL)
+	if ((log = source_find_log(source, name)) != NULL)
 		log->watermark = watermark;
 	return true;
 }
@@ -145,7 +145,7 @@ count_pending(struct source *now, const struct source *first)
 	now->cannot_flush = first->cannot_flush;
 	for (size_t i = 0; i < now->count; i++) {
 		struct source_log *log = &now->logs[i];
-		const struct source_log *before = find_log(first, log->name);
+		const struct source_log *before = source_find_log(first, log->name);
 
 		log->wanted_start = before == NULL ? -1 : before->start;
 		log->wanted_end = before == NULL ? -1 : before->watermark;
@@ -195,7 +195,7 @@ source_flush(struct source *source, const struct options *options)
 bool
 source_report_lack(const struct source *source, const char *name, int64_t end)
 {
-	const struct source_log *log = find_log(source, name);
+	const struct source_log *log = source_find_log(source, name);
 	const char *why = "the broker did not flush within --timeout; see logbroker status, then back up again";
 
 	if (log == NULL || end >= log->wanted_end)

@@ -36,6 +36,9 @@ int source_ask(struct source *source, const struct options *options);
 /* Like source_ask, after the acknowledged records have become durable. A flush that fails or times out is not an error. */
 int source_flush(struct source *source, const struct options *options);
 
+/* Returns NULL if the broker has no such log. */
+struct source_log *source_find_log(const struct source *source, const char *name);
+
 /* Returns true, after a message, if a copy of the log that ends at `end` lacks acknowledged records. */
 bool source_report_lack(const struct source *source, const char *name, int64_t end);
 

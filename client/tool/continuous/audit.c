@@ -2,8 +2,21 @@
 #include "client/tool/continuous/audit.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "client/shared/tool.h"
+#include "client/tool/continuous/trouble.h"
+#include "common/clock.h"
+
+enum { RECENT_PIECES = 100, LISTING_DELAY_S = 30, PAUSE_MAX_S = 8 };
+
+/* The audit of one folder. */
+struct inquiry {
+	const struct series *series;
+	const struct remote *remote;
+	struct series_mark from;	/* all zero for the whole folder */
+	struct labels pieces;
+};
 
 static bool
 is_own_folder(const struct state *state, const struct label *folder)
@@ -18,7 +31,7 @@ is_own_folder(const struct state *state, const struct label *folder)
 static void
 compare_folders(struct audit *audit, const struct state *state, const struct labels *folders)
 {
-	audit->has_others = folders->other_count > 0;
+	audit->other = folders->other;
 	for (size_t i = 0; i < folders->count; i++) {
 		const struct label *folder = &folders->items[i];
 
@@ -26,7 +39,7 @@ compare_folders(struct audit *audit, const struct state *state, const struct lab
 			audit->has_own = true;
 			continue;
 		}
-		audit->has_others = true;
+		audit->other = label_format(folder);
 		if (folder->number >= state->current.folder.number)
 			audit->foreign = *folder;
 		if (folder->number > state->current.folder.number)
@@ -34,11 +47,24 @@ compare_folders(struct audit *audit, const struct state *state, const struct lab
 	}
 }
 
+int
+audit_compare_folders(struct audit *audit, const struct state *state, const struct remote *remote)
+{
+	struct labels folders = { 0 };
+	int result = remote_list(remote, NULL, &folders);
+
+	compare_folders(audit, state, &folders);
+	free(folders.items);
+	return result;
+}
+
 /* Returns true if the confirmed pieces are all there. The pending piece may be missing or torn. */
 static bool
-compare_pieces(struct audit *audit, const struct series *series, const struct labels *pieces)
+compare_pieces(struct audit *audit, const struct inquiry *q)
 {
-	uint32_t digest = series->is_pending ? state_digest_piece(&series->last) : 0;
+	const struct series *series = q->series;
+	const struct labels *pieces = &q->pieces;
+	uint32_t digest = q->from.digest + (series->is_pending ? state_digest_piece(&series->last) : 0);
 
 	for (size_t i = 0; i < pieces->count; i++) {
 		const struct label *piece = &pieces->items[i];
@@ -54,40 +80,89 @@ compare_pieces(struct audit *audit, const struct series *series, const struct la
 	return digest == series->digest;
 }
 
-/* Names and sizes do not show a changed password. No restore could read a folder that has pieces with two. */
-static bool
-has_other_password(const struct series *series, const struct remote *remote, const struct labels *pieces)
+static int
+list_pieces(struct inquiry *q)
 {
-	bool is_first_confirmed = series->last.number > 1 || !series->is_pending;
+	const struct series *series = q->series;
 
-	return pieces->count > 0 && is_first_confirmed && remote_cannot_decrypt(remote, &series->folder, &pieces->items[0]);
+	if (q->from.number == 0)
+		return remote_list(q->remote, &series->folder, &q->pieces);
+	return remote_list_groups(q->remote, &series->folder, q->from.number, series->last.number, &q->pieces);
 }
 
-/* Beside another writer's pieces, the digest proves nothing. */
+/*
+ * Lists until the pieces fit. A loss needs two listings that lack a piece, with the store's delay between them. Beside another
+ * writer's pieces, the digest proves nothing.
+ */
 static int
-audit_series(struct audit *audit, const struct series *series, const struct remote *remote, bool *is_broken)
+confirm_loss(struct audit *audit, struct inquiry *q, bool *is_lost)
 {
-	struct labels pieces = { 0 };
-	int result = series->last.number == 0 ? TOOL_DONE : remote_list(remote, &series->folder, &pieces);
+	int64_t delay_ns = q->remote->rclone == NULL ? 0 : (int64_t)LISTING_DELAY_S * CLOCK_NS_PER_S, sure_ns = INT64_MAX;
 
-	if (result == TOOL_DONE && !compare_pieces(audit, series, &pieces))
-		*is_broken = audit->foreign.number == 0;
-	else if (result == TOOL_DONE && has_other_password(series, remote, &pieces))
-		*is_broken = audit->has_other_password = true;
-	free(pieces.items);
+	for (int pause_s = 1;; pause_s = MIN(2 * pause_s, PAUSE_MAX_S)) {
+		int64_t began_ns = clock_now_ns();
+		int result = list_pieces(q);
+
+		if (result != TOOL_DONE || compare_pieces(audit, q) || audit->foreign.number > 0)
+			return result;
+		if (q->series->is_broken || began_ns >= sure_ns) {
+			*is_lost = true;
+			return TOOL_DONE;
+		}
+		sure_ns = MIN(sure_ns, clock_now_ns() + delay_ns);
+		trouble_pause((int)MIN(pause_s, howmany(sure_ns - clock_now_ns(), CLOCK_NS_PER_S)));
+	}
+}
+
+/* The mark stays at the start of a group, because a listing returns a whole one. */
+static struct series_mark
+advance_mark(const struct inquiry *q)
+{
+	int64_t first = MAX(q->series->last.number - RECENT_PIECES, q->from.number);
+	struct series_mark mark = { first - first % LABEL_GROUP_PIECES, q->from.digest };
+
+	for (size_t i = 0; i < q->pieces.count && q->pieces.items[i].number < mark.number; i++)
+		mark.digest += state_digest_piece(&q->pieces.items[i]);
+	return mark;
+}
+
+/* Names and sizes do not show a changed password. No restore could read a folder that has pieces with two. */
+static enum download_access
+probe_first_piece(const struct inquiry *q, const struct state *state)
+{
+	bool is_first_confirmed = q->series->last.number > 1 || !q->series->is_pending;
+
+	if (q->pieces.count == 0 || !is_first_confirmed)
+		return DOWNLOAD_READABLE;
+	return download_probe(q->remote, &q->series->folder, &q->pieces.items[0], &state->directory);
+}
+
+static int
+audit_series(struct audit *audit, const struct state *state, struct inquiry q, enum audit_scope scope)
+{
+	struct audit_verdict *verdict = q.series == &state->current ? &audit->current : &audit->next;
+	int result;
+
+	if (q.series->last.number == 0)
+		return TOOL_DONE;
+	if (scope == AUDIT_RECENT)
+		q.from = q.series->recent;
+	result = confirm_loss(audit, &q, &verdict->has_lost_piece);
+	audit->has_own |= q.pieces.count > 0;
+	verdict->has_last_piece = label_find(&q.pieces, &q.series->last) != NULL;
+	verdict->recent = advance_mark(&q);
+	if (result == TOOL_DONE && scope == AUDIT_ALL && !verdict->has_lost_piece)
+		verdict->access = probe_first_piece(&q, state);
+	free(q.pieces.items);
 	return result;
 }
 
 int
-audit_run(struct audit *audit, const struct state *state, const struct remote *remote)
+audit_compare_pieces(struct audit *audit, const struct state *state, const struct remote *remote, enum audit_scope scope)
 {
-	struct labels folders = { 0 };
-	int result = remote_list(remote, NULL, &folders);
+	int result = audit_series(audit, state, (struct inquiry){ .series = &state->current, .remote = remote }, scope);
 
-	*audit = (struct audit){ 0 };
-	compare_folders(audit, state, &folders);
-	free(folders.items);
-	if (result == TOOL_DONE)
-		result = audit_series(audit, &state->current, remote, &audit->current_is_broken);
-	return result == TOOL_DONE ? audit_series(audit, &state->next, remote, &audit->next_is_broken) : result;
+	if (result != TOOL_DONE)
+		return result;
+	return audit_series(audit, state, (struct inquiry){ .series = &state->next, .remote = remote }, scope);
 }

@@ -19,15 +19,15 @@ struct label {
 	enum label_kind kind;
 };
 
+struct label_text {
+	char text[128];
+};
+
 /* Sorted by number. The owner frees `items`. */
 struct labels {
 	struct label *items;
 	size_t count, capacity;
-	size_t other_count;	/* of the names that are not labels */
-};
-
-struct label_text {
-	char text[128];
+	struct label_text other;	/* a name that is no label, or "" */
 };
 
 struct label label_create(enum label_kind kind, int64_t number, int64_t time_ms, uint32_t previous);

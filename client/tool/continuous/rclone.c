@@ -3,6 +3,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,7 +22,37 @@
  */
 static const char *const command[] = { "rclone", "--ask-password=false", "--retries=1", "--low-level-retries=2", "--contimeout=10s",
 	"--timeout=30s", "--s3-no-check-bucket", "--s3-no-head", "--sftp-disable-hashcheck", "--sftp-shell-type=none" };
-enum { COMMAND_WORDS = sizeof(command) / sizeof(command[0]), ARGUMENTS_MAX = 12 };
+enum { COMMAND_WORDS = sizeof(command) / sizeof(command[0]), ARGUMENTS_MAX = 12, ERRORS_MAX = 8, WATCH_MS = 20 };
+
+/* These variables would change what rclone prints, or which files it takes. Each name follows "RCLONE_". */
+static const char *const hidden_variables[] = {
+	"PROGRESS*", "STATS*", "LOG_*", "SYSLOG*", "USE_JSON_LOG", "VERBOSE", "QUIET", "DUMP*", "COLOR",
+	"ABSOLUTE", "CSV", "SEPARATOR", "DIR_SLASH", "DIRS_ONLY", "FILES_ONLY", "RECURSIVE", "HEAD", "TAIL", "OFFSET", "DISCARD",
+	"INCLUDE*", "EXCLUDE*", "FILTER*", "FILES_FROM*", "METADATA_??CLUDE*", "METADATA_FILTER*", "HASH_FILTER", "M??_AGE",
+	"M??_SIZE", "MAX_DEPTH", "MAX_DELETE*", "IGNORE_EXISTING", "IGNORE_SIZE", "COMPARE_DEST", "COPY_DEST", "NAME_TRANSFORM",
+	"DRY_RUN", "INTERACTIVE",
+};
+
+/* The first row that matches rclone's message applies. */
+static const struct {
+	const char *pattern;
+	enum rclone_outcome outcome;
+} signs[] = {
+	{ "*no space left on device*", RCLONE_NO_SPACE },
+	{ "*disk quota exceeded*", RCLONE_NO_SPACE },
+	{ "*authenticate decrypted block*", RCLONE_GARBLED },
+	{ "*too short to be encrypted*", RCLONE_GARBLED },
+	{ "*not an encrypted file*", RCLONE_GARBLED },
+	{ "*truncated block header*", RCLONE_GARBLED },
+	{ "*unexpected EOF*", RCLONE_GARBLED },
+	/* The HTTP statuses for no login, no permission, no bucket, and an object that is locked. */
+	{ "*code: 40[1349]*", RCLONE_REFUSED },
+	{ "*error 40[1349]*", RCLONE_REFUSED },
+	{ "*[ (]40[1349] [a-z]*", RCLONE_REFUSED },
+	{ "*permission denied*", RCLONE_REFUSED },
+	{ "*unable to authenticate*", RCLONE_REFUSED },
+	{ "*restore first*", RCLONE_REFUSED },	/* an archived object */
+};
 
 static char message[1024];
 
@@ -30,11 +62,11 @@ rclone_explain(void)
 	return message;
 }
 
-static int
+static enum rclone_outcome
 note_failure(void)
 {
 	snprintf(message, sizeof(message), "cannot run rclone: %s", tool_explain(errno));
-	return -1;
+	return RCLONE_NOT_RUN;
 }
 
 FILE *
@@ -71,6 +103,30 @@ rclone_fork(void)
 	return pid;
 }
 
+static bool
+is_hidden(const char *variable)
+{
+	char name[64];
+
+	if (sscanf(variable, "RCLONE_%63[^=]", name) != 1)
+		return false;
+	for (size_t i = 0; i < sizeof(hidden_variables) / sizeof(hidden_variables[0]); i++)
+		if (fnmatch(hidden_variables[i], name, 0) == 0)
+			return true;
+	return false;
+}
+
+static void
+hide_variables(void)
+{
+	char **kept = environ;
+
+	for (char **variable = environ; *variable != NULL; variable++)
+		if (!is_hidden(*variable))
+			*kept++ = *variable;
+	*kept = NULL;
+}
+
 static void
 execute_command(const char *const *arguments, FILE *const streams[3])
 {
@@ -82,6 +138,7 @@ execute_command(const char *const *arguments, FILE *const streams[3])
 	for (int fd = 0; fd < 3; fd++)
 		if (dup2(streams[fd] != NULL ? fileno(streams[fd]) : open("/dev/null", O_RDWR | O_CLOEXEC), fd) == -1)
 			_exit(TOOL_INTERNAL);
+	hide_variables();
 	execvp(words[0], (char *const *)words);
 	dprintf(STDERR_FILENO, "%s\n", strerror(errno));
 	_exit(TOOL_INTERNAL);
@@ -107,7 +164,50 @@ read_message(FILE *errors)
 	}
 }
 
+/* rclone still writes to the file, so its position must stay. */
 static int
+count_errors(FILE *errors)
+{
+	char text[16 * 1024] = "";
+	int count = 0;
+
+	if (pread(fileno(errors), text, sizeof(text) - 1, 0) > 0)
+		for (const char *p = text; (p = strstr(p, " ERROR ")) != NULL; p++)
+			count++;
+	return count;
+}
+
+/* Returns when the child has ended, or has got the signal to end. Leaves its status for waitpid. */
+static void
+end_after_errors(pid_t pid, FILE *errors)
+{
+	siginfo_t child = { 0 };
+
+	while (waitid(P_PID, (id_t)pid, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid == 0) {
+		if (count_errors(errors) >= ERRORS_MAX) {
+			kill(pid, SIGTERM);
+			return;
+		}
+		poll(NULL, 0, WATCH_MS);
+	}
+}
+
+static enum rclone_outcome
+sort_outcome(int status)
+{
+	enum { NO_DIRECTORY = 3, NO_FILE = 4 };
+
+	if (status == 0)
+		return RCLONE_DONE;
+	if (status == NO_DIRECTORY || status == NO_FILE)
+		return RCLONE_ABSENT;
+	for (size_t i = 0; i < sizeof(signs) / sizeof(signs[0]); i++)
+		if (fnmatch(signs[i].pattern, message, FNM_CASEFOLD) == 0)
+			return signs[i].outcome;
+	return RCLONE_FAILED;
+}
+
+static enum rclone_outcome
 await_exit(pid_t pid, FILE *errors)
 {
 	int status;
@@ -118,26 +218,29 @@ await_exit(pid_t pid, FILE *errors)
 	read_message(errors);
 	if (strcmp(message, "rclone:") == 0)
 		snprintf(message, sizeof(message), "rclone ended without a message");
-	if (WIFSIGNALED(status))
-		snprintf(message, sizeof(message), "rclone was ended by signal %d", WTERMSIG(status));
-	return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+	if (WIFEXITED(status) || count_errors(errors) >= ERRORS_MAX)
+		return sort_outcome(WIFEXITED(status) ? WEXITSTATUS(status) : -1);
+	snprintf(message, sizeof(message), "rclone was ended by signal %d", WTERMSIG(status));
+	return RCLONE_NOT_RUN;
 }
 
-int
-rclone_run(const char *const *arguments, FILE *input, FILE *output)
+enum rclone_outcome
+rclone_run(const char *const *arguments, FILE *list, FILE *output)
 {
 	FILE *errors = rclone_open_buffer();
+	enum rclone_outcome outcome;
 	pid_t pid;
-	int status;
 
 	if (errors == NULL)
-		return -1;
-	pid = input != NULL && (fflush(input) != 0 || lseek(fileno(input), 0, SEEK_SET) == -1) ? -1 : rclone_fork();
+		return RCLONE_NOT_RUN;
+	pid = list != NULL && (fflush(list) != 0 || lseek(fileno(list), 0, SEEK_SET) == -1) ? -1 : rclone_fork();
 	if (pid == 0)
-		execute_command(arguments, (FILE *[]){ input, output, errors });
-	status = pid == -1 ? note_failure() : await_exit(pid, errors);
+		execute_command(arguments, (FILE *[]){ list, output, errors });
+	if (pid != -1 && list != NULL)
+		end_after_errors(pid, errors);
+	outcome = pid == -1 ? note_failure() : await_exit(pid, errors);
 	fclose(errors);
 	if (output != NULL)
 		rewind(output);
-	return status;
+	return outcome;
 }

@@ -1,4 +1,4 @@
-/* Runs rclone, without a shell. Knows nothing of pieces. */
+/* Runs rclone, without a shell, and sorts its outcomes. Knows nothing of pieces. */
 #ifndef CLIENT_RCLONE_H
 #define CLIENT_RCLONE_H
 
@@ -6,13 +6,21 @@
 #include <stdio.h>
 #include <sys/types.h>
 
-enum { RCLONE_NO_DIRECTORY = 3 };
+enum rclone_outcome {
+	RCLONE_DONE,
+	RCLONE_ABSENT,		/* no such directory or file */
+	RCLONE_REFUSED,		/* the server has answered, and will give the same answer again */
+	RCLONE_GARBLED,		/* a download has ended early, or an encrypted file is damaged or has another password */
+	RCLONE_NO_SPACE,
+	RCLONE_FAILED,		/* anything else, such as an outage */
+	RCLONE_NOT_RUN,		/* or killed */
+};
 
 /*
- * Runs one command with up to 12 `arguments`, which end with NULL. `input` and `output` are files or NULL; `output` is rewound.
- * Returns rclone's exit status, or -1.
+ * Runs one command with up to 12 `arguments`, which end with NULL. `list` and `output` are files or NULL; `output` is rewound.
+ * A command that works through a `list` is ended after a few errors, because in an outage each file would take seconds to fail.
  */
-int rclone_run(const char *const *arguments, FILE *input, FILE *output);
+enum rclone_outcome rclone_run(const char *const *arguments, FILE *list, FILE *output);
 
 /* Returns why the last command has failed, in one line. */
 const char *rclone_explain(void);

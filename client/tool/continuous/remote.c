@@ -1,6 +1,7 @@
 /* See remote.h. */
 #include "client/tool/continuous/remote.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -14,19 +15,14 @@
 
 #define RCLONE_PREFIX "rclone:"
 
-enum { NAME_BYTES_MAX = PATH_MAX - 512, COPY_BYTES = 32 * 1024, DOWNLOAD_TRIES = 3 };
+enum { NAME_BYTES_MAX = PATH_MAX - 512, COPY_BYTES = 32 * 1024 };
 
-struct path {
-	char text[PATH_MAX];
-};
-
-/* `directory` and `file` may be empty. */
-static struct path
-join_path(const struct remote *remote, const char *directory, const char *file)
+struct remote_path
+remote_join_path(const struct remote *remote, const char *directory, const char *file)
 {
 	const char *top = remote->rclone != NULL ? remote->rclone : remote->name;
 	bool has_separator = *top == '\0' || strchr(remote->rclone != NULL ? ":/" : "/", top[strlen(top) - 1]) != NULL;
-	struct path path;
+	struct remote_path path;
 
 	snprintf(path.text, sizeof(path.text), "%s%s%s%s%s", top, has_separator || *directory == '\0' ? "" : "/", directory,
 	    *file == '\0' ? "" : "/", file);
@@ -34,22 +30,25 @@ join_path(const struct remote *remote, const char *directory, const char *file)
 }
 
 /* Without "./", rclone would take a relative path with a colon for a remote. */
-static struct path
-join_local_path(const struct folder *folder, const char *file)
+struct remote_path
+remote_join_local_path(const struct folder *folder, const char *file)
 {
-	struct path path;
+	struct remote_path path;
 
 	snprintf(path.text, sizeof(path.text), "%s%.*s/%s", folder->path[0] == '/' ? "" : "./", NAME_BYTES_MAX, folder->path, file);
 	return path;
 }
 
+/* Reports rclone's failure, if it is one. */
 static int
-report_failure(const struct remote *remote, const char *action, const char *path)
+report_outcome(enum rclone_outcome outcome, const char *action, const char *path)
 {
-	tool_say("cannot %s %s: %s", action, path, remote->rclone != NULL ? rclone_explain() : tool_explain(errno));
-	if (remote->rclone != NULL && strstr(rclone_explain(), "didn't find section") != NULL)
+	if (outcome == RCLONE_DONE)
+		return TOOL_DONE;
+	tool_say("cannot %s %s: %s", action, path, rclone_explain());
+	if (strstr(rclone_explain(), "didn't find section") != NULL)
 		tool_say("check the name of the remote, and that RCLONE_CONFIG names the file that defines it");
-	return TOOL_UNREACHABLE;
+	return outcome == RCLONE_REFUSED ? TOOL_REFUSED : TOOL_UNREACHABLE;
 }
 
 bool
@@ -61,14 +60,14 @@ remote_has_host(const char *name)
 bool
 remote_is_single_copy(const struct remote *remote)
 {
-	return remote->rclone == NULL && access(join_path(remote, CATALOG_NAME, "").text, F_OK) == 0;
+	return remote->rclone == NULL && access(remote_join_path(remote, CATALOG_NAME, "").text, F_OK) == 0;
 }
 
 int
 remote_init(struct remote *remote, const char *name)
 {
 	bool uses_rclone = strncmp(name, RCLONE_PREFIX, strlen(RCLONE_PREFIX)) == 0;
-	int status;
+	enum rclone_outcome outcome;
 
 	*remote = (struct remote){ name, uses_rclone ? name + strlen(RCLONE_PREFIX) : NULL };
 	if (*name == '\0' || strlen(name) > NAME_BYTES_MAX) {
@@ -80,11 +79,12 @@ remote_init(struct remote *remote, const char *name)
 		    "see logbroker-backup(7). For a local directory of that name, begin with ./", name);
 		return TOOL_USAGE;
 	}
-	status = uses_rclone ? rclone_run((const char *[]){ "version", NULL }, NULL, NULL) : 0;
-	if (status != 0)
-		tool_say("%s; %s needs rclone 1.60 or later in PATH, so install the package rclone, or correct its settings",
-		    rclone_explain(), name);
-	return status == 0 ? TOOL_DONE : status == -1 ? TOOL_INTERNAL : TOOL_USAGE;
+	outcome = uses_rclone ? rclone_run((const char *[]){ "version", NULL }, NULL, NULL) : RCLONE_DONE;
+	if (outcome == RCLONE_DONE)
+		return TOOL_DONE;
+	tool_say("%s; %s needs rclone 1.60 or later in PATH, so install the package rclone, or correct its settings",
+	    rclone_explain(), name);
+	return outcome == RCLONE_NOT_RUN ? TOOL_INTERNAL : TOOL_USAGE;
 }
 
 /* ---- listing ---- */
@@ -94,6 +94,17 @@ struct scanning {
 	const char *group;		/* the subdirectory of the folder that is being read, or NULL */
 	struct labels *labels;
 };
+
+static void
+note_other(struct labels *labels, const char *name)
+{
+	if (strcmp(name, "lost+found") == 0 || strcmp(name, ".snapshot") == 0)	/* a disk's, and a file server's */
+		return;
+	snprintf(labels->other.text, sizeof(labels->other.text), "%s", name);
+	for (char *p = labels->other.text; *p != '\0'; p++)
+		if (iscntrl((unsigned char)*p))
+			*p = '?';
+}
 
 /* Returns 0, or -1 with errno, as the next functions do. */
 static int
@@ -106,8 +117,7 @@ add_entry(const struct scanning *s, const char *name, int64_t bytes)
 	if (is_wanted && s->folder != NULL)
 		is_wanted = s->group != NULL && number_parse(s->group, INT64_MAX) == label.number / LABEL_GROUP_PIECES;
 	if (!is_wanted) {
-		if (strcmp(name, "lost+found") != 0 && strcmp(name, ".snapshot") != 0)	/* a disk's, and a file server's */
-			labels->other_count++;
+		note_other(labels, name);
 		return 0;
 	}
 	if (array_reserve(&labels->items, &labels->capacity, labels->count + 1, sizeof(label)) == -1)
@@ -152,25 +162,31 @@ add_line(struct scanning s, char *line)
 	int64_t bytes = strtoll(line, &rest, 10);
 	const char *first = strtok_r(rest, ";/\n", &rest), *second = first == NULL ? NULL : strtok_r(NULL, "\n", &rest);
 
-	s.group = second == NULL ? NULL : first;
+	if (second != NULL)
+		s.group = first;
 	return first == NULL ? 0 : add_entry(&s, second == NULL ? first : second, bytes);
 }
 
+/* Reports its errors and returns an enum tool_exit. */
 static int
 list_with_rclone(const char *path, const struct scanning *s)
 {
-	const char *arguments[] = { "lsf", "--format=sp", s->folder == NULL ? "--max-depth=1" : "--recursive", "--", path, NULL };
+	const char *depth = s->folder != NULL && s->group == NULL ? "--recursive" : "--max-depth=1";
 	FILE *output = rclone_open_buffer();
+	enum rclone_outcome outcome = RCLONE_NOT_RUN;
 	char line[PATH_MAX];
-	int status;
+	int done = 0;
 
-	if (output == NULL)
-		return -1;
-	status = rclone_run(arguments, NULL, output);
-	while (status == 0 && fgets(line, sizeof(line), output) != NULL)
-		status = add_line(*s, line);
-	fclose(output);
-	return status == 0 || status == RCLONE_NO_DIRECTORY ? 0 : -1;
+	if (output != NULL) {
+		outcome = rclone_run((const char *[]){ "lsf", "--format=sp", depth, "--", path, NULL }, NULL, output);
+		while (outcome == RCLONE_DONE && done == 0 && fgets(line, sizeof(line), output) != NULL)
+			done = add_line(*s, line);
+		fclose(output);
+	}
+	if (done == 0)
+		return outcome == RCLONE_ABSENT ? TOOL_DONE : report_outcome(outcome, "list", path);
+	tool_say("out of memory");
+	return TOOL_INTERNAL;
 }
 
 /* A store that allows two objects with one name, such as Google Drive, lists a repeated upload twice. */
@@ -188,17 +204,46 @@ sort_labels(struct labels *labels)
 	labels->count = kept;
 }
 
+static int
+add_listing(const struct remote *remote, const char *directory, struct scanning *s)
+{
+	const struct remote_path path = remote_join_path(remote, directory, "");
+
+	if (remote->rclone != NULL)
+		return list_with_rclone(path.text, s);
+	if (list_directory(AT_FDCWD, path.text, s) == 0)
+		return TOOL_DONE;
+	tool_say("cannot list %s: %s", path.text, tool_explain(errno));
+	return TOOL_UNREACHABLE;
+}
+
 int
 remote_list(const struct remote *remote, const struct label *folder, struct labels *labels)
 {
-	const struct path path = folder == NULL ? join_path(remote, "", "") : join_path(remote, label_format(folder).text, "");
 	struct scanning s = { .folder = folder, .labels = labels };
+	int result;
 
-	labels->count = labels->other_count = 0;
-	if ((remote->rclone != NULL ? list_with_rclone(path.text, &s) : list_directory(AT_FDCWD, path.text, &s)) == -1)
-		return report_failure(remote, "list", path.text);
+	labels->count = 0;
+	labels->other.text[0] = '\0';
+	result = add_listing(remote, folder == NULL ? "" : label_format(folder).text, &s);
 	sort_labels(labels);
-	return TOOL_DONE;
+	return result;
+}
+
+int
+remote_list_groups(const struct remote *remote, const struct label *folder, int64_t first, int64_t last, struct labels *labels)
+{
+	int result = TOOL_DONE;
+
+	labels->count = 0;
+	for (int64_t i = first / LABEL_GROUP_PIECES; result == TOOL_DONE && i <= last / LABEL_GROUP_PIECES; i++) {
+		const struct label_text group = label_format_group(folder, &(struct label){ .number = i * LABEL_GROUP_PIECES });
+		struct scanning s = { folder, strchr(group.text, '/') + 1, labels };
+
+		result = add_listing(remote, group.text, &s);
+	}
+	sort_labels(labels);
+	return result;
 }
 
 /* ---- storing ---- */
@@ -267,85 +312,35 @@ put_in_directory(const struct remote *remote, const struct label *folder, const 
 	return result == TOOL_DONE ? result : TOOL_UNREACHABLE;
 }
 
+static bool
+is_stored(const struct remote *remote, const struct label *folder, const struct label *piece)
+{
+	struct labels pieces = { 0 };
+	int result = remote_list_groups(remote, folder, piece->number, piece->number, &pieces);
+	const struct label *stored = label_find(&pieces, piece);
+	bool is_whole = result == TOOL_DONE && stored != NULL && stored->bytes == piece->bytes;
+
+	free(pieces.items);
+	return is_whole;
+}
+
+/* A bucket that forbids overwriting refuses the repetition of an upload whose answer was lost. */
 int
 remote_put(const struct remote *remote, const struct label *folder, const struct label *piece, const struct folder *from)
 {
 	const struct label_text name = label_format(piece);
-	const struct path file = join_local_path(from, name.text);
-	const struct path to = join_path(remote, label_format_group(folder, piece).text, name.text);
+	const struct remote_path file = remote_join_local_path(from, name.text);
+	const struct remote_path to = remote_join_path(remote, label_format_group(folder, piece).text, name.text);
+	const char *arguments[] = { "copyto", "--no-check-dest", "--", file.text, to.text, NULL };
+	int result;
 
 	if (remote->rclone == NULL)
 		return put_in_directory(remote, folder, piece, from);
-	if (rclone_run((const char *[]){ "copyto", "--no-check-dest", "--", file.text, to.text, NULL }, NULL, NULL) != 0)
-		return report_failure(remote, "upload", to.text);
+	result = report_outcome(rclone_run(arguments, NULL, NULL), "upload", to.text);
+	if (result != TOOL_REFUSED || !is_stored(remote, folder, piece))
+		return result;
+	tool_say("an earlier attempt has stored that piece, so the backup continues");
 	return TOOL_DONE;
-}
-
-/* ---- fetching ---- */
-
-/* Returns true if all pieces have arrived. rclone's status 0 does not prove that. */
-static bool
-download_pieces(const char *from, const struct label *pieces, size_t count, const struct folder *scratch)
-{
-	const struct path to = join_local_path(scratch, "");
-	FILE *names = rclone_open_buffer();
-	bool arrived;
-
-	if (names == NULL)
-		return false;
-	for (size_t i = 0; i < count; i++)
-		fprintf(names, "%s\n", label_format(&pieces[i]).text);
-	setenv("RCLONE_TRANSFERS", "32", 0);
-	arrived = rclone_run((const char *[]){ "copy", "--files-from-raw=-", "--", from, to.text, NULL }, names, NULL) == 0;
-	fclose(names);
-	for (size_t i = 0; arrived && i < count; i++)
-		arrived = faccessat(scratch->fd, label_format(&pieces[i]).text, F_OK, 0) == 0;
-	return arrived;
-}
-
-/* Returns true if rclone's message is one of those for an encrypted file that is short or damaged. */
-static bool
-has_failed_decryption(void)
-{
-	static const char *const signs[] = { "authenticate decrypted block", "too short to be encrypted", "not an encrypted file",
-		"truncated block header", "unexpected EOF" };
-
-	for (size_t i = 0; i < sizeof(signs) / sizeof(signs[0]); i++)
-		if (strstr(rclone_explain(), signs[i]) != NULL)
-			return true;
-	return false;
-}
-
-int
-remote_fetch(const struct remote *remote, const struct label *folder, const struct label *pieces, size_t count,
-    const struct folder *scratch, struct folder *found)
-{
-	const struct path from = join_path(remote, label_format_group(folder, pieces).text, "");
-	bool arrived = false;
-
-	if (remote->rclone == NULL)
-		return folder_open(found, NULL, from.text, 0);
-	for (int i = 0; i < DOWNLOAD_TRIES && !arrived; i++)
-		arrived = download_pieces(from.text, pieces, count, scratch);
-	if (!arrived && !has_failed_decryption()) {
-		tool_say("cannot download pieces from %s to %s: %s", from.text, scratch->path, rclone_explain());
-		return TOOL_UNREACHABLE;
-	}
-	if (!arrived)
-		tool_say("cannot decrypt a piece: it is damaged, or the remote's password is wrong (%s)", rclone_explain());
-	return folder_open(found, scratch, ".", 0);
-}
-
-bool
-remote_cannot_decrypt(const struct remote *remote, const struct label *folder, const struct label *piece)
-{
-	const struct path path = join_path(remote, label_format_group(folder, piece).text, label_format(piece).text);
-	const char *arguments[] = { "cat", "--count=1", "--", path.text, NULL };
-	bool has_failed = remote->rclone != NULL;
-
-	for (int i = 0; i < DOWNLOAD_TRIES && has_failed; i++)
-		has_failed = rclone_run(arguments, NULL, NULL) != 0;
-	return has_failed && has_failed_decryption();
 }
 
 /* ---- deleting ---- */
@@ -367,14 +362,14 @@ delete_in_directory(const struct remote *remote, const char *name)
 int
 remote_delete(const struct remote *remote, const struct label *folder)
 {
-	const struct path path = join_path(remote, label_format(folder).text, "");
-	int status;
+	const struct remote_path path = remote_join_path(remote, label_format(folder).text, "");
+	enum rclone_outcome outcome;
 
 	if (remote->rclone == NULL)
 		return delete_in_directory(remote, label_format(folder).text);
-	status = rclone_run((const char *[]){ "delete", "--rmdirs", "--", path.text, NULL }, NULL, NULL);
-	if (status != 0 && status != RCLONE_NO_DIRECTORY)
-		return report_failure(remote, "delete", path.text);
+	outcome = rclone_run((const char *[]){ "delete", "--rmdirs", "--", path.text, NULL }, NULL, NULL);
+	if (outcome != RCLONE_DONE && outcome != RCLONE_ABSENT)
+		return report_outcome(outcome, "delete", path.text);
 	rclone_run((const char *[]){ "rmdir", "--", path.text, NULL }, NULL, NULL);
 	return TOOL_DONE;
 }

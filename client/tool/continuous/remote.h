@@ -1,7 +1,7 @@
 /*
  * The destination of a continuous backup: a directory, or a path of rclone. Knows the names of pieces, not their content.
  * It keeps nothing open, so that a disk can be unmounted. Functions that return int report their errors and return an
- * enum tool_exit.
+ * enum tool_exit. TOOL_REFUSED: the server has answered that it does not allow the request.
  */
 #ifndef CLIENT_REMOTE_H
 #define CLIENT_REMOTE_H
@@ -14,6 +14,15 @@ struct remote {
 	const char *rclone;	/* its part REMOTE:PATH; NULL: a directory */
 };
 
+struct remote_path {
+	char text[PATH_MAX];
+};
+
+/* The path for rclone or for open(2). `directory` and `file` may be empty. */
+struct remote_path remote_join_path(const struct remote *remote, const char *directory, const char *file);
+/* The path of a local file, for rclone. */
+struct remote_path remote_join_local_path(const struct folder *folder, const char *file);
+
 /* Checks the form of the name, and that rclone is installed. Does not contact the destination. */
 int remote_init(struct remote *remote, const char *name);
 
@@ -24,19 +33,11 @@ bool remote_is_single_copy(const struct remote *remote);
 
 /* Replaces `labels` with the pieces of a folder, or with the folders if `folder` is NULL. A missing directory is empty. */
 int remote_list(const struct remote *remote, const struct label *folder, struct labels *labels);
+/* The same for the groups that have the pieces `first` to `last`. */
+int remote_list_groups(const struct remote *remote, const struct label *folder, int64_t first, int64_t last, struct labels *labels);
 
 /* Stores the piece that is in `from` under its name. Idempotent. */
 int remote_put(const struct remote *remote, const struct label *folder, const struct label *piece, const struct folder *from);
-
-/*
- * Opens a directory `found` that has these pieces of one group. rclone downloads them into `scratch`. A piece is missing there
- * if rclone cannot decrypt it.
- */
-int remote_fetch(const struct remote *remote, const struct label *folder, const struct label *pieces, size_t count,
-    const struct folder *scratch, struct folder *found);
-
-/* Reads the start of the piece. Returns false after any other error, so that a key need not allow reads. Reports nothing. */
-bool remote_cannot_decrypt(const struct remote *remote, const struct label *folder, const struct label *piece);
 
 /* Idempotent. */
 int remote_delete(const struct remote *remote, const struct label *folder);

@@ -9,6 +9,7 @@
 #include "client/shared/moment.h"
 #include "client/tool/backup/inventory.h"
 #include "client/tool/backup/summary.h"
+#include "client/tool/continuous/download.h"
 #include "client/tool/continuous/points.h"
 #include "client/tool/continuous/positions.h"
 #include "client/tool/continuous/rebuild.h"
@@ -18,11 +19,12 @@
 
 #define SCRATCH_NAME "pieces"
 
-enum { BATCH_BYTES = 256 << 20, PROGRESS_LINE_S = 10 };
+enum { BATCH_BYTES = 256 << 20, PROGRESS_LINE_S = 10, HOUR_MS = 3600 * 1000, OLD_POINT_HOURS = 2 };
 
 struct restorer {
 	const struct options *options;
 	struct remote remote;
+	struct download download;
 	struct labels folders;
 	struct points_wish wish;
 	struct points_plan plan;
@@ -142,7 +144,7 @@ fetch_batch(struct restorer *r, const struct label *pieces, size_t count)
 	if (result == TOOL_DONE)
 		result = folder_open(&scratch, &r->staging.stage, SCRATCH_NAME, O_CREAT);
 	if (result == TOOL_DONE)
-		result = remote_fetch(&r->remote, &r->plan.folder, pieces, count, &scratch, &r->batch);
+		result = download_pieces(&r->download, &r->remote, &r->plan.folder, pieces, count, &scratch, &r->batch);
 	folder_close(&scratch);
 	return result;
 }
@@ -310,6 +312,17 @@ report_positions(const struct restorer *r)
 		tool_say("the backup has no consumers' positions; its writer needs --checkpoint DIR for each consumer");
 }
 
+/* A running writer sends a point each hour. */
+static void
+warn_of_old_point(const struct restorer *r)
+{
+	int64_t age_ms = clock_wall_ms() - get_last_piece(r)->time_ms;
+
+	if (r->options->at == NULL && age_ms > (int64_t)OLD_POINT_HOURS * HOUR_MS)
+		tool_say("warning: the newest point of %s is %" PRId64 " hours old; if the broker ran after that, check whether "
+		    "a newer destination has replaced this one", r->remote.name, age_ms / HOUR_MS);
+}
+
 static int
 report_result(const struct restorer *r)
 {
@@ -327,6 +340,7 @@ report_result(const struct restorer *r)
 	}
 	report_positions(r);
 	tool_say("restored the point of %s", label_format_time(last->time_ms).text);
+	warn_of_old_point(r);
 	if (last->kind == LABEL_POINT)
 		return result;
 	tool_say("its late parts are older or missing, so a position may be beyond a partition's end; "
@@ -378,5 +392,5 @@ verb_restore_continuous(const struct options *options)
 	staging_close(&r.staging);
 	free(r.plan.pieces.items);
 	free(r.folders.items);
-	return result;
+	return result == TOOL_REFUSED ? TOOL_UNREACHABLE : result;
 }

@@ -129,6 +129,20 @@ round_free(struct round *round)
 	free(round->notices);
 }
 
+static void
+look_for_log(struct round_census *census, const struct source *source, const char *name)
+{
+	const char *number = strrchr(name, '-');
+	char first[NAME_MAX + 3];
+
+	census->copied++;
+	if (census->has_shrunk || number == NULL || source_find_log(source, name) != NULL)
+		return;
+	snprintf(first, sizeof(first), "%.*s-0", (int)(number - name), name);
+	census->gone = name;
+	census->has_shrunk = source_find_log(source, first) != NULL;
+}
+
 struct round_census
 round_compare(const struct round *round, const struct series *series)
 {
@@ -137,7 +151,7 @@ round_compare(const struct round *round, const struct series *series)
 
 	for (size_t i = 0; i < series->count; i++)
 		if (series->tracks[i].at.start != -1)
-			census.copied++;
+			look_for_log(&census, &round->source, series->tracks[i].name);
 	for (size_t i = 0; i < round->source.count; i++) {
 		const struct source_log *log = &round->source.logs[i];
 		const struct track *found = state_find_track(series, log->name), *track = found != NULL ? found : &none;

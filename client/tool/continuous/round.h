@@ -26,6 +26,8 @@ void round_free(struct round *round);
 struct round_census {
 	size_t copied, continued, unavailable, other;
 	int64_t log_bytes;	/* of all logs */
+	const char *gone;	/* one that the broker no longer has, or that is excluded now; NULL: none */
+	bool has_shrunk;	/* its topic still exists, so a broker would refuse the restored folder */
 };
 
 struct round_census round_compare(const struct round *round, const struct series *series);

@@ -16,6 +16,12 @@
 
 enum { STATE_HOUR_MS = 3600 * 1000, STATE_DAY_MS = 24 * STATE_HOUR_MS };
 
+/* Divides a folder's pieces: those before `number` have this digest. */
+struct series_mark {
+	int64_t number;
+	uint32_t digest;
+};
+
 /* The pieces of a folder that is being written. */
 struct series {
 	struct label folder;		/* number 0: there is none */
@@ -31,6 +37,7 @@ struct series {
 	/* These are not in the file. */
 	bool is_pending;		/* the last piece awaits its upload */
 	struct fileset sent;
+	struct series_mark recent;	/* where an audit of the recent pieces begins */
 };
 
 /* A folder that gets no more pieces. */

@@ -3,6 +3,7 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +11,7 @@
 #include "client/shared/tool.h"
 #include "common/clock.h"
 
-enum { REMINDER_S = 600, LINE_BYTES = 1024 };
+enum { REMINDER_S = 600, LINE_BYTES = 1024, NAP_MS = 100 };
 
 void
 trouble_begin_attempt(struct trouble *trouble)
@@ -36,6 +37,16 @@ trouble_end_attempt(struct trouble *trouble, int result)
 	}
 	trouble->is_on = result != TOOL_DONE;
 	return result;
+}
+
+/* The naps are short, so that a test can end the pause by moving the clock. */
+void
+trouble_pause(int seconds)
+{
+	int64_t end_ns = clock_now_ns() + (int64_t)seconds * CLOCK_NS_PER_S;
+
+	while (clock_now_ns() < end_ns)
+		poll(NULL, 0, NAP_MS);
 }
 
 static bool

@@ -1,4 +1,4 @@
-/* Logs a lasting problem when it begins and when it ends, instead of in each round. */
+/* Logs a lasting problem when it begins and when it ends, instead of at each retry. */
 #ifndef CLIENT_TROUBLE_H
 #define CLIENT_TROUBLE_H
 
@@ -17,6 +17,9 @@ struct trouble {
  */
 void trouble_begin_attempt(struct trouble *trouble);
 int trouble_end_attempt(struct trouble *trouble, int result);
+
+/* Sleeps before a retry. A signal does not shorten that. */
+void trouble_pause(int seconds);
 
 /* Logs each line that `known` does not have, once and without control characters. Either text may be NULL. */
 void trouble_log_lines(const char *prefix, const char *lines, const char *known);

@@ -8,6 +8,8 @@
 #include "client/tool/continuous/rclone.h"
 
 enum { PIECE_MIN_BYTES = 1 << 20, PIECE_MAX_BYTES = 32 << 20, PIECE_MS = 3000 };
+/* With the time to confirm a loss, or with an idle writer's hourly point, these make five minutes and a day. */
+enum { RECENT_MS = 4 * 60 * 1000, ALL_MS = 23 * STATE_HOUR_MS };
 
 int
 upload_init(struct upload *u, struct state *state, const char *destination)
@@ -16,11 +18,102 @@ upload_init(struct upload *u, struct state *state, const char *destination)
 	return remote_init(&u->remote, destination);
 }
 
+static int64_t
+count_confirmed(const struct series *series)
+{
+	return series->is_pending ? series->last.number - 1 : series->last.number;
+}
+
 static bool
 has_confirmed_piece(const struct state *state)
 {
-	return state->current.folder.number > 1 || state->current.last.number > (state->current.is_pending ? 1 : 0);
+	return state->current.folder.number > 1 || count_confirmed(&state->current) > 0;
 }
+
+static struct series *
+find_pending(const struct upload *u)
+{
+	if (u->state->current.is_pending)
+		return &u->state->current;
+	return u->state->next.is_pending ? &u->state->next : NULL;
+}
+
+/* ---- when to audit ---- */
+
+static bool
+is_unchecked(const struct upload *u)
+{
+	return u->phase < UPLOAD_CHECKED;
+}
+
+static bool
+claims_destination(const struct upload *u)
+{
+	return u->state->current.is_pending && !has_confirmed_piece(u->state);
+}
+
+/* A restore reads the newest folder that has a point. */
+static bool
+replaces_folder(const struct upload *u)
+{
+	return label_is_point(&u->state->next.last);
+}
+
+static bool
+may_have_new_password(const struct upload *u)
+{
+	return u->config_ns != rclone_date_config();
+}
+
+static bool
+are_recent_pieces_due(const struct upload *u)
+{
+	return find_pending(u) != NULL && !u->has_rival && state_now_ms(u->state) >= u->recent_ms;
+}
+
+/* A clone may have started at the same time, and a server may have lost pieces in its outage. */
+static bool
+is_first_success(const struct upload *u)
+{
+	return u->phase == UPLOAD_CHECKED;
+}
+
+static bool
+are_all_pieces_due(const struct upload *u)
+{
+	return state_now_ms(u->state) >= u->all_ms;
+}
+
+enum moment { BEFORE_UPLOAD, AFTER_UPLOAD };
+
+/*
+ * The first row that applies chooses the audit. BEFORE_UPLOAD also comes in a round without a piece. Time alone starts no audit in
+ * such a round, so an idle writer makes no request.
+ */
+static const struct {
+	enum moment moment;
+	enum audit_scope scope;
+	bool (*applies)(const struct upload *u);
+} rules[] = {
+	{ BEFORE_UPLOAD, AUDIT_ALL, is_unchecked },
+	{ BEFORE_UPLOAD, AUDIT_ALL, claims_destination },
+	{ BEFORE_UPLOAD, AUDIT_ALL, replaces_folder },
+	{ BEFORE_UPLOAD, AUDIT_ALL, may_have_new_password },
+	{ BEFORE_UPLOAD, AUDIT_RECENT, are_recent_pieces_due },
+	{ AFTER_UPLOAD, AUDIT_ALL, is_first_success },
+	{ AFTER_UPLOAD, AUDIT_ALL, are_all_pieces_due },
+};
+
+static enum audit_scope
+choose_audit(const struct upload *u, enum moment moment)
+{
+	for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
+		if (rules[i].moment == moment && rules[i].applies(u))
+			return rules[i].scope;
+	return AUDIT_NOTHING;
+}
+
+/* ---- what follows from an audit ---- */
 
 static uint32_t
 sum_destination(const struct upload *u)
@@ -33,8 +126,8 @@ static const char *
 find_refusal(const struct upload *u, const struct audit *audit)
 {
 	if (!audit->has_own && !has_confirmed_piece(u->state))
-		return audit->has_others ? "is not empty, and --state has no record of it" : NULL;
-	if (u->was_accepted)
+		return audit->other.text[0] != '\0' ? "is not empty, and --state has no record of it" : NULL;
+	if (u->phase != UPLOAD_STARTING)
 		return NULL;
 	if (!audit->has_own && (audit->foreign.number > 0 || u->state->destination_sum != sum_destination(u)))
 		return "is not the destination that --state belongs to, so check its spelling";
@@ -42,17 +135,51 @@ find_refusal(const struct upload *u, const struct audit *audit)
 }
 
 static int
-give_up_series(struct upload *u, struct series *series, const struct audit *audit)
+report_refusal(const struct upload *u, const struct audit *audit, const char *refusal)
 {
-	if (!series->is_broken && audit->has_other_password)
+	char entry[sizeof(audit->other) + 16] = "";
+
+	if (!audit->has_own && audit->other.text[0] != '\0')
+		snprintf(entry, sizeof(entry), " (it has %s)", audit->other.text);
+	tool_say("%s %s%s; nothing was changed. If this machine should have its records, run logbroker restore first. "
+	    "After a restore, or for a new backup, name a new destination and a new --state", u->remote.name, refusal, entry);
+	return TOOL_RANGE;
+}
+
+/*
+ * In a bucket, a folder goes with its last piece, so the loss of a single piece can empty the destination. A broken folder also
+ * counts a piece that was dropped instead of sent.
+ */
+static bool
+has_vanished(const struct upload *u, const struct audit *audit)
+{
+	const struct series *current = &u->state->current;
+
+	if (audit->has_own || !has_confirmed_piece(u->state))
+		return false;
+	return u->remote.rclone == NULL || count_confirmed(current) > (current->is_broken ? 2 : 1);
+}
+
+static bool
+is_spoiled(const struct audit_verdict *verdict)
+{
+	return verdict->has_lost_piece || verdict->access == DOWNLOAD_UNDECRYPTABLE;
+}
+
+static int
+give_up_series(struct upload *u, struct series *series, const struct audit_verdict *verdict)
+{
+	bool has_other_password = verdict->access == DOWNLOAD_UNDECRYPTABLE;
+
+	if (!series->is_broken && has_other_password)
 		tool_say("rclone cannot decrypt the folder %s in %s, so a new folder takes its place. If the password has changed, "
 		    "keep both off the machine. The old folder does not expire", label_format(&series->folder).text,
 		    u->remote.name);
-	else if (!series->is_broken)
+	else if (!series->is_broken && verdict->has_lost_piece)
 		tool_say("a piece of the folder %s in %s is missing or short; a new folder takes its place",
 		    label_format(&series->folder).text, u->remote.name);
 	series->is_broken = true;
-	series->is_kept |= audit->has_other_password;
+	series->is_kept |= has_other_password;
 	/* Otherwise a restart would take the dropped piece for a confirmed one. */
 	if (series->is_pending && state_save(u->state) != TOOL_DONE)
 		return TOOL_INTERNAL;
@@ -61,46 +188,110 @@ give_up_series(struct upload *u, struct series *series, const struct audit *audi
 }
 
 static int
-apply_audit(struct upload *u, const struct audit *audit)
+give_up_spoiled(struct upload *u, const struct audit *audit)
+{
+	struct state *state = u->state;
+	bool is_next_spoiled = is_spoiled(&audit->next) || state->next.is_broken;
+	/* An upload whose answer was lost has stored the point, so a restore no longer reads the current folder. */
+	bool is_current_hidden = is_next_spoiled && replaces_folder(u) && audit->next.has_last_piece;
+	int result = TOOL_DONE;
+
+	if (is_spoiled(&audit->current) || is_current_hidden)
+		result = give_up_series(u, &state->current, &audit->current);
+	return result == TOOL_DONE && is_next_spoiled ? give_up_series(u, &state->next, &audit->next) : result;
+}
+
+/* The first failed read may be a passing one, so it is tried again soon. */
+static void
+note_whole_audit(struct upload *u, const struct audit *audit)
+{
+	bool was_unreadable = u->is_unreadable;
+
+	u->is_unreadable = audit->current.access == DOWNLOAD_UNREADABLE;
+	u->all_ms = state_now_ms(u->state) + (u->is_unreadable && !was_unreadable ? RECENT_MS : ALL_MS);
+	if (u->is_unreadable && !was_unreadable)
+		tool_say("warning: cannot read the stored pieces in %s; the backup continues, but a restore may fail. Check that "
+		    "the key may read, and that no lifecycle rule archives pieces; then run a drill", u->remote.name);
+	if (was_unreadable && !u->is_unreadable)
+		tool_say("the stored pieces in %s can be read again", u->remote.name);
+	u->state->destination_sum = sum_destination(u);
+}
+
+static int
+apply_audit(struct upload *u, const struct audit *audit, enum audit_scope scope)
 {
 	u->has_rival = audit->foreign.number > 0;
 	if (u->has_rival)
 		tool_say("late: another writer uses %s, such as a clone of this machine (see %s); stop it, then name a new "
 		    "destination and a new --state", u->remote.name, label_format(&audit->foreign).text);
-	if (audit->current_is_broken && give_up_series(u, &u->state->current, audit) != TOOL_DONE)
-		return TOOL_INTERNAL;
-	if ((audit->next_is_broken || u->state->next.is_broken) && give_up_series(u, &u->state->next, audit) != TOOL_DONE)
-		return TOOL_INTERNAL;
-	u->state->destination_sum = sum_destination(u);
-	u->audit_ms = state_now_ms(u->state) + STATE_DAY_MS;
-	u->was_accepted = u->is_checked = true;
-	return TOOL_DONE;
+	u->state->current.recent = audit->current.recent;
+	u->state->next.recent = audit->next.recent;
+	u->recent_ms = state_now_ms(u->state) + RECENT_MS;
+	if (scope == AUDIT_ALL)
+		note_whole_audit(u, audit);
+	return give_up_spoiled(u, audit);
 }
 
 static int
-audit_destination(struct upload *u)
+note_failure(struct upload *u, int result, enum upload_phase phase)
 {
-	struct audit audit;
-	const char *refusal;
+	if (result == TOOL_INTERNAL)
+		u->cause = BACKUP_STATE_DISK;
+	else
+		u->cause = result == TOOL_REFUSED ? BACKUP_DENIED : BACKUP_UNREACHABLE;
+	u->phase = MIN(u->phase, phase);
+	return result;
+}
+
+/* A wrong or missing destination is reported at once. One that has worked until now may only list its first folder late. */
+static int
+inspect_destination(struct upload *u, struct audit *audit, enum audit_scope scope)
+{
 	int result;
 
-	u->is_checked = false;
+	if (scope == AUDIT_RECENT) {
+		result = audit_compare_pieces(audit, u->state, &u->remote, scope);
+		return result == TOOL_DONE && !audit->has_own ? audit_compare_folders(audit, u->state, &u->remote) : result;
+	}
 	u->config_ns = rclone_date_config();
+	result = audit_compare_folders(audit, u->state, &u->remote);
+	if (result != TOOL_DONE || find_refusal(u, audit) != NULL || (is_unchecked(u) && has_vanished(u, audit)))
+		return result;
+	return audit_compare_pieces(audit, u->state, &u->remote, scope);
+}
+
+static int
+audit_destination(struct upload *u, enum audit_scope scope)
+{
+	struct audit audit = { 0 };
+	const char *refusal;
+	bool is_away;
+	int result;
+
+	if (scope == AUDIT_NOTHING)
+		return TOOL_DONE;
 	trouble_begin_attempt(&u->outage);
-	result = audit_run(&audit, u->state, &u->remote);
+	result = inspect_destination(u, &audit, scope);
 	refusal = result == TOOL_DONE ? find_refusal(u, &audit) : NULL;
-	if (result == TOOL_DONE && refusal == NULL && !audit.has_own && has_confirmed_piece(u->state)) {
+	is_away = result == TOOL_DONE && refusal == NULL && has_vanished(u, &audit);
+	if (is_away)
 		tool_say("%s has no folder of this backup; mount its disk. If the backup is lost, begin again with a new --state",
 		    u->remote.name);
-		result = TOOL_UNREACHABLE;
-	}
 	tool_mute(false);
-	if (refusal == NULL)
-		return result == TOOL_DONE ? apply_audit(u, &audit) : result;
-	tool_say("%s %s; nothing was changed. If this machine should have its records, run logbroker restore first. "
-	    "After a restore, or for a new backup, name a new destination and a new --state", u->remote.name, refusal);
-	return TOOL_RANGE;
+	if (refusal != NULL)
+		result = report_refusal(u, &audit, refusal);
+	else if (result == TOOL_DONE)
+		result = is_away ? TOOL_UNREACHABLE : apply_audit(u, &audit, scope);
+	if (result == TOOL_DONE)
+		u->phase = MAX(u->phase, UPLOAD_CHECKED);
+	else
+		note_failure(u, result, UPLOAD_BLOCKED);
+	if (is_away)
+		u->cause = BACKUP_VANISHED;
+	return result;
 }
+
+/* ---- uploading ---- */
 
 /* A small piece shows the link's delay, not its rate. */
 static void
@@ -119,51 +310,38 @@ send_piece(struct upload *u, struct series *series)
 	trouble_begin_attempt(&u->outage);
 	result = remote_put(&u->remote, &series->folder, &series->last, &u->state->directory);
 	tool_mute(false);
-	if (result != TOOL_DONE) {
-		/* A directory also refuses a piece if its folder is lost, which only an audit finds. */
-		u->is_checked = u->remote.rclone != NULL;
-		return result;
-	}
-	if (!u->has_uploaded || u->outage.is_on)
-		u->audit_ms = 0;
-	u->has_uploaded = true;
+	/* A directory also refuses a piece if its folder is lost, which only an audit finds. */
+	if (result != TOOL_DONE)
+		return note_failure(u, result, u->remote.rclone == NULL ? UPLOAD_BLOCKED : UPLOAD_CHECKED);
 	adapt_size(u, series->last.bytes, state_now_ms(u->state) - began_ms);
 	state_drop_piece(u->state, series);
-	return TOOL_DONE;
-}
-
-/*
- * The very first piece claims the destination, and a new folder's first point makes it the one that a restore reads. An edit of
- * rclone's file may have changed the password.
- */
-static bool
-must_audit_first(const struct upload *u)
-{
-	const struct state *state = u->state;
-	bool is_decisive = (state->current.is_pending && !has_confirmed_piece(state)) || label_is_point(&state->next.last);
-
-	return !u->is_checked || is_decisive || u->config_ns != rclone_date_config();
+	result = audit_destination(u, choose_audit(u, AFTER_UPLOAD));
+	if (result == TOOL_DONE)
+		u->phase = UPLOAD_RUNNING;
+	return result;
 }
 
 bool
 upload_is_whole(struct upload *u)
 {
-	if (u->has_rival || audit_destination(u) != TOOL_DONE)
+	int result;
+
+	if (u->has_rival)
 		return false;
-	return !u->has_rival && !u->state->current.is_broken;
+	result = audit_destination(u, AUDIT_ALL);
+	if (result != TOOL_DONE)
+		trouble_end_attempt(&u->outage, result);
+	return result == TOOL_DONE && !u->has_rival && !u->state->current.is_broken;
 }
 
 int
 upload_settle(struct upload *u)
 {
-	struct state *state = u->state;
-	int result = must_audit_first(u) ? audit_destination(u) : TOOL_DONE;
+	int result = audit_destination(u, choose_audit(u, BEFORE_UPLOAD));
 
-	if (result == TOOL_DONE && (state->current.is_pending || state->next.is_pending))
-		result = send_piece(u, state->current.is_pending ? &state->current : &state->next);
-	if (result == TOOL_DONE && state_now_ms(state) >= u->audit_ms)
-		result = audit_destination(u);
+	if (result == TOOL_DONE && find_pending(u) != NULL)
+		result = send_piece(u, find_pending(u));
 	if (result == TOOL_DONE)
-		result = state_promote_next(state);
+		result = state_promote_next(u->state);
 	return result == TOOL_RANGE ? result : trouble_end_attempt(&u->outage, result);
 }

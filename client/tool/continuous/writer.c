@@ -17,7 +17,9 @@
 #include "client/tool/verb.h"
 #include "common/clock.h"
 
-enum { PATIENCE_MS = 60000, WEEK_MS = 7 * STATE_DAY_MS, DAMAGE_PAUSE_ROUNDS = 60 };
+#define NO_EVENT BACKUP_PROBLEM_COUNT
+
+enum { PATIENCE_MS = 60000, WEEK_MS = 7 * STATE_DAY_MS, DAMAGE_PAUSE_ROUNDS = 60, LAST_ROUNDS = 3, REPORT_BYTES = 320 };
 
 /* Times are those of state_now_ms. */
 struct writer {
@@ -34,7 +36,10 @@ struct writer {
 	int64_t next_pause_end_ms;
 	int64_t stop_ms;		/* the last round begins no piece after this; 0: it is not the last round */
 	int64_t announced_folder;	/* the number of the last one that was logged as up to date; 0: it was late since */
+	int64_t gone_folder;		/* the number of the last one that was logged for a log that is gone */
+	int64_t shrunk_folder;		/* the number of the last one that had too many partitions of a topic */
 	char *lacks, *next_lacks, *notices;	/* the lines that were logged last */
+	bool cannot_read_data;		/* the broker answers, but the writer cannot open its directory */
 	bool next_has_waited;
 	bool knows_old_broker;
 };
@@ -52,30 +57,92 @@ find_leader(struct writer *w)
 	return w->state.current.is_broken ? &w->state.next : &w->state.current;
 }
 
-/* A failure needs no message: the round has logged that the broker is unavailable, or the broker shows a growing age. */
+static bool
+has_extra_partitions(const struct writer *w)
+{
+	return w->shrunk_folder == w->state.current.folder.number;
+}
+
+/* ---- reports for the broker ---- */
+
+static bool
+has_text(const char *text)
+{
+	return text != NULL && text[0] != '\0';
+}
+
+/* Prints why the backup is late or doubtful, as the value of a parameter. `event` may be NO_EVENT. */
 static void
-report_age(struct writer *w)
+print_problems(const struct writer *w, enum backup_problem event, FILE *path)
+{
+	const struct series *current = &w->state.current;
+	bool has_file_lacks = has_text(w->round.lacks);
+	bool has_log_lacks = has_text(w->lacks) && (!has_file_lacks || strcmp(w->lacks, w->round.lacks) != 0);
+	bool is_on[BACKUP_PROBLEM_COUNT + 1] = {
+		[BACKUP_STATE_DISK] = w->disk.is_on,
+		[BACKUP_DATA_DIR] = w->cannot_read_data,
+		[BACKUP_PARTITION] = has_log_lacks && !current->is_kept,
+		[BACKUP_FILES] = has_file_lacks,
+		[BACKUP_RIVAL] = w->upload.has_rival,
+		[BACKUP_NEW_COPY] = current->is_broken || current->is_kept || has_extra_partitions(w),
+		[BACKUP_UNREADABLE] = w->upload.is_unreadable,
+		[BACKUP_FOLDER_WAITS] = w->state.next.folder.number > 0 && has_text(w->next_lacks),
+	};
+	const char *separator = "";
+
+	is_on[event] = true;
+	is_on[w->upload.cause] |= w->upload.outage.is_on;
+	for (int i = 0; i < BACKUP_PROBLEM_COUNT; i++) {
+		if (is_on[i]) {
+			fprintf(path, "%s%s", separator, backup_problems[i].name);
+			separator = ",";
+		}
+	}
+}
+
+/* A writer that was refused says nothing of the age, because the right one may be running. */
+static void
+print_report(struct writer *w, enum backup_problem event, FILE *path)
 {
 	const struct series *leader = find_leader(w);
-	struct control_answer answer = { 0 };
-	char age[32] = "", progress[96] = "", path[160];
+	bool is_copying = leader->first_point_ms == -1 && w->log_bytes > 0;
 
-	if (w->options->no_report || w->broker.is_on)
+	fputs("/backup?problems=", path);
+	print_problems(w, is_copying && event == BACKUP_BEHIND ? NO_EVENT : event, path);
+	if (event == BACKUP_MISMATCH)
 		return;
 	if (w->state.good_wall_ms != -1)
-		snprintf(age, sizeof(age), "?age_ms=%" PRId64, read_clock(w) - w->good_ms);
-	if (leader->first_point_ms == -1 && w->log_bytes > 0)
-		snprintf(progress, sizeof(progress), "%ccopied_bytes=%" PRId64 "&total_bytes=%" PRId64, age[0] == '\0' ? '?' : '&',
-		    MIN(leader->carried_bytes, w->log_bytes), w->log_bytes);
-	snprintf(path, sizeof(path), "/backup%s%s", age, progress);
+		fprintf(path, "&age_ms=%" PRId64, read_clock(w) - w->good_ms);
+	if (is_copying)
+		fprintf(path, "&copied_bytes=%" PRId64 "&total_bytes=%" PRId64, MIN(leader->carried_bytes, w->log_bytes),
+		    w->log_bytes);
+}
+
+/* A failure needs no message: the round has logged that the broker is unavailable, or the broker shows a growing age. */
+static void
+send_report(struct writer *w, enum backup_problem event)
+{
+	struct control_answer answer = { 0 };
+	char text[REPORT_BYTES] = "";
+	FILE *path;
+
+	if (w->options->no_report || (w->broker.is_on && !w->cannot_read_data))
+		return;
+	path = fmemopen(text, sizeof(text) - 1, "w");
+	if (path == NULL)
+		return;
+	print_report(w, event, path);
+	fclose(path);
 	tool_mute(true);
-	control_ask(w->options, "POST", path, false, &answer);
+	control_ask(w->options, "POST", text, false, &answer);
 	tool_mute(false);
 	if (control_is_too_old(&answer) && !w->knows_old_broker)
 		tool_say("the broker is too old to show the age of the backup; after an upgrade, restart it");
 	w->knows_old_broker |= control_is_too_old(&answer);
 	control_free(&answer);
 }
+
+/* ---- pieces ---- */
 
 /* Returns true if the points may still wait for an unavailable log. */
 static bool
@@ -121,6 +188,8 @@ begin_next(struct writer *w)
 {
 	state_begin_next(&w->state);
 	w->next_pause_end_ms = 0;
+	free(w->next_lacks);
+	w->next_lacks = NULL;
 	tool_say("beginning a full copy in the new folder %s", label_format(&w->state.next.folder).text);
 }
 
@@ -190,6 +259,18 @@ keep_current(struct writer *w)
 	w->next_pause_end_ms = 0;
 }
 
+static void
+note_gone_log(struct writer *w, const struct round_census *census)
+{
+	const struct series *current = &w->state.current;
+
+	if (w->gone_folder != current->folder.number && !current->is_kept)
+		tool_say("%s%s was removed or excluded, so a new folder begins without it. Its last copy is in the folder %s, "
+		    "which expires on %.10s at the earliest", census->has_shrunk ? "late: " : "", census->gone,
+		    label_format(&current->folder).text, label_format_time(clock_wall_ms() + w->options->keep_ms).text);
+	w->gone_folder = current->folder.number;
+}
+
 /* A broker has no identity of its own. It is the same one if one of its logs continues the copy. */
 static int
 check_logs(struct writer *w)
@@ -212,7 +293,10 @@ check_logs(struct writer *w)
 	}
 	if (census.other > 0 && !current->is_kept)
 		keep_current(w);
-	if ((current->is_kept || current->is_broken) && w->state.next.folder.number == 0)
+	if (census.gone != NULL)
+		note_gone_log(w, &census);
+	w->shrunk_folder = census.has_shrunk ? current->folder.number : 0;
+	if ((current->is_kept || current->is_broken || census.gone != NULL) && w->state.next.folder.number == 0)
 		begin_next(w);
 	return TOOL_DONE;
 }
@@ -239,6 +323,7 @@ begin_round(struct writer *w)
 
 	trouble_begin_attempt(&w->broker);
 	result = round_begin(&w->round);
+	w->cannot_read_data = result == TOOL_INTERNAL;
 	if (result == TOOL_USAGE || trouble_end_attempt(&w->broker, result) != TOOL_DONE) {
 		note_waiting(w, false);
 		return result;
@@ -258,6 +343,7 @@ advance_leader(struct writer *w, bool *has_more)
 	struct round_piece piece = { .is_patient = is_patient(w), .waits_for_trim = !is_waiting(w), .may_lack_records = true,
 		.may_lack_files = true, .needs_point = read_clock(w) >= w->point_due_ms };
 	int result = send_piece(w, find_leader(w), &piece);
+	bool is_restorable;
 
 	*has_more = result == TOOL_DONE && piece.is_full && find_leader(w)->folder.number > 0;
 	if (result == TOOL_DONE && !piece.is_full) {
@@ -265,9 +351,8 @@ advance_leader(struct writer *w, bool *has_more)
 		trouble_log_changes("late: ", piece.lacks, &w->lacks);
 	}
 	free(piece.lacks);
-	if (result == TOOL_DONE && (piece.kind != LABEL_POINT || w->state.current.is_broken || w->upload.has_rival))
-		return TOOL_PARTLY;
-	return result;
+	is_restorable = !w->state.current.is_broken && !w->upload.has_rival && !has_extra_partitions(w);
+	return result == TOOL_DONE && (piece.kind != LABEL_POINT || !is_restorable) ? TOOL_PARTLY : result;
 }
 
 static void
@@ -283,7 +368,7 @@ note_good_round(struct writer *w)
 	w->announced_folder = folder->number;
 }
 
-/* A signal ends a long round, so that the last one can take the newest records. */
+/* A signal ends a long round, so that the last one can take the newest records. That one is good only after an audit. */
 static int
 run_round(struct writer *w)
 {
@@ -294,15 +379,17 @@ run_round(struct writer *w)
 		result = begin_round(w);
 	if (result == TOOL_DONE && w->state.current.last.number == 0 && !w->disk.is_on) {
 		tool_say("beginning the first copy in %s", w->upload.remote.name);
-		report_age(w);
+		send_report(w, NO_EVENT);
 	}
 	has_more = result == TOOL_DONE;
 	while (has_more) {
 		result = advance_leader(w, &has_more);
 		has_more = has_more && (!tool_stopped() || read_clock(w) < w->stop_ms);
 		if (has_more)
-			report_age(w);
+			send_report(w, BACKUP_BEHIND);
 	}
+	if (result == TOOL_DONE && w->stop_ms != 0 && !upload_is_whole(&w->upload))
+		result = TOOL_PARTLY;
 	if (result == TOOL_DONE)
 		note_good_round(w);
 	else
@@ -334,23 +421,39 @@ sleep_until(const struct writer *w, int64_t end_ms)
 		poll(&stop, 1, (int)left_ms);
 }
 
+static bool
+is_fatal(int result)
+{
+	return result == TOOL_USAGE || result == TOOL_RANGE;
+}
+
+/* Repeats the round if the destination has failed, or has lost a piece. */
+static int
+run_last_round(struct writer *w)
+{
+	int result;
+
+	tool_say("sending the last round; a second signal ends it");
+	w->stop_ms = read_clock(w) + w->options->timeout_ms;
+	for (int i = 1; (result = run_round(w)) != TOOL_DONE && !is_fatal(result); i++) {
+		bool may_pass = w->upload.outage.is_on || w->state.current.is_broken;
+
+		if (!may_pass || i == LAST_ROUNDS || read_clock(w) >= w->stop_ms)
+			return TOOL_PARTLY;
+	}
+	return result;
+}
+
 static int
 run_rounds(struct writer *w)
 {
-	for (;;) {
+	while (!tool_stopped()) {
 		int64_t began_ms = read_clock(w);
-		int result;
+		int result = run_round(w);
 
-		if (tool_stopped()) {
-			tool_say("sending the last round; a second signal ends it");
-			w->stop_ms = began_ms + w->options->timeout_ms;
-		}
-		result = run_round(w);
-		if (result == TOOL_USAGE || result == TOOL_RANGE)
+		if (is_fatal(result))
 			return result;
-		report_age(w);
-		if (w->stop_ms != 0)
-			return result == TOOL_DONE ? result : TOOL_PARTLY;
+		send_report(w, NO_EVENT);
 		use_pause(w, result, began_ms + w->options->every_ms);
 		/* A silent server would hold the last round as long again. */
 		if (tool_stopped() && w->upload.outage.is_on && read_clock(w) - began_ms > w->options->timeout_ms)
@@ -358,6 +461,7 @@ run_rounds(struct writer *w)
 		sleep_until(w, began_ms + w->options->every_ms);
 		expiry_collect(&w->expiry, &w->state, false);
 	}
+	return run_last_round(w);
 }
 
 static int
@@ -374,7 +478,9 @@ run_writer(struct writer *w)
 		    w->options->keep_ms / 1000);
 	result = run_rounds(w);
 	expiry_collect(&w->expiry, &w->state, true);
-	if (result != TOOL_DONE && result != TOOL_PARTLY)
+	if (result != TOOL_USAGE)
+		send_report(w, result == TOOL_RANGE ? BACKUP_MISMATCH : BACKUP_STOPPED);
+	if (is_fatal(result))
 		return result;
 	if (w->state.current.last.number > 0)
 		state_save(&w->state);	/* for the running time and the age; a failure loses no progress */
