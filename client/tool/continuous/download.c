@@ -19,7 +19,8 @@
 #define RAW_STEM "raw"
 #define RAW_NAME RAW_STEM ".bin"	/* crypt's name for RAW_STEM */
 
-enum { TRIES = 3, TRANSFERS = 32, TRANSFERS_MIN = 4, PATIENCE_S = 600, REMINDER_S = 60, PAUSE_MAX_S = 10 };
+enum { TRANSFERS_MIN = 4, TRANSFERS_FIRST = 8, TRANSFERS_MAX = 32 };
+enum { TRIES = 3, PATIENCE_S = 600, REMINDER_S = 60, PAUSE_MAX_S = 10 };
 enum { CRYPT_HEAD_BYTES = 32, CRYPT_BLOCK_BYTES = 65536, CRYPT_TAG_BYTES = 16 };
 
 /* Pieces of one group. */
@@ -149,13 +150,15 @@ copy_missing(const struct batch *b, const char *from, int transfers)
 	return outcome;
 }
 
-static int
-choose_transfers(void)
+/* An SFTP server often allows ten logins, and each refused one costs rclone four seconds. So the number begins below that. */
+static void
+choose_transfers(struct download *d)
 {
 	const char *text = getenv("RCLONE_TRANSFERS");
-	int64_t wanted = text == NULL ? -1 : number_parse(text, INT_MAX);
+	int wanted = text == NULL ? -1 : (int)number_parse(text, INT_MAX);
 
-	return wanted > 0 ? (int)wanted : TRANSFERS;
+	d->transfers = wanted > 0 ? wanted : TRANSFERS_FIRST;
+	d->ceiling = wanted > 0 ? wanted : TRANSFERS_MAX;
 }
 
 /* The attempts since the last one that brought a piece. */
@@ -207,8 +210,8 @@ download_batch(struct download *d, const struct batch *b, const char *from)
 			tool_say("cannot decrypt a piece: it is damaged, or the remote's password is wrong (%s)", rclone_explain());
 			return TOOL_DONE;
 		}
-		/* An SFTP server may allow few logins. */
-		d->transfers = MIN(d->transfers, MAX(d->transfers / 4, TRANSFERS_MIN));
+		if (before > (size_t)d->transfers)
+			d->transfers = d->ceiling = MIN(d->transfers, MAX(d->transfers / 2, TRANSFERS_MIN));
 		if (missing < before) {
 			stall = (struct stall){ .began_ns = clock_now_ns() };
 		} else if (!await_retry(d, &stall, outcome, from)) {
@@ -229,8 +232,10 @@ download_pieces(struct download *d, const struct remote *remote, const struct la
 	if (remote->rclone == NULL)
 		return folder_open(found, NULL, from.text, 0);
 	if (d->transfers == 0)
-		d->transfers = choose_transfers();
+		choose_transfers(d);
 	result = download_batch(d, &batch, from.text);
+	if (count > (size_t)d->transfers && d->transfers < d->ceiling)
+		d->transfers *= 2;
 	return result == TOOL_DONE ? folder_open(found, scratch, ".", 0) : result;
 }
 

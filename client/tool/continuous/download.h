@@ -10,7 +10,7 @@
 /* What one restore has learned of its link. The owner zeroes a new one. */
 struct download {
 	bool has_arrived;	/* any piece */
-	int transfers;		/* at a time; 0: the default */
+	int transfers, ceiling;	/* how many at a time now, and at most; 0: not chosen yet */
 };
 
 /*
