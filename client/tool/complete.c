@@ -52,7 +52,7 @@ static void
 offer_keywords(const struct line *line)
 {
 	for (const char *const *word = line->pending->keywords; word != NULL && *word != NULL; word++)
-		if (line->pending->set(&(struct options){ 0 }, *word) == NULL)
+		if (options_set(line->pending, *word, &(struct options){ 0 }) == NULL)
 			offer_word(line, *word, "");
 	if (line->verb != NULL && line->verb->bit == VERB_TOPICS && strcmp(line->pending->name, "-o") == 0)
 		offer_word(line, "prometheus", "");
@@ -203,7 +203,7 @@ read_word(struct line *line, const struct verb *verbs, const char *word)
 		line->topic = word;
 	}
 	if (value != NULL) {
-		line->pending->set(&line->options, value);
+		options_set(line->pending, value, &line->options);
 		line->pending = NULL;
 	}
 	return true;

@@ -75,15 +75,6 @@ find_word(const char *const *words, const char *word)
 	return -1;
 }
 
-/* Setters: each returns NULL, or what is wrong with the value ("must be ..."). */
-
-static const char *
-set_address(struct options *options, const char *value)
-{
-	options->address = value;	/* the library tells what is wrong with it */
-	return NULL;
-}
-
 /* Parses a time and rounds it up to milliseconds. Returns 0, or -1. */
 static int
 read_time(const char *value, enum units_default bare, int *ms)
@@ -95,6 +86,8 @@ read_time(const char *value, enum units_default bare, int *ms)
 	*ms = (int)((us + UNITS_MILLISECONDS - 1) / UNITS_MILLISECONDS);
 	return 0;
 }
+
+/* Setters, for the options that no type fits. Each returns NULL, or what is wrong with the value ("must be ..."). */
 
 static const char *
 set_timeout(struct options *options, const char *value)
@@ -154,20 +147,6 @@ set_selection(struct options *options, const char *value)
 }
 
 static const char *
-set_key(struct options *options, const char *value)
-{
-	options->key = value;
-	return NULL;
-}
-
-static const char *
-set_key_delimiter(struct options *options, const char *value)
-{
-	options->key_delimiter = value;
-	return value[0] == '\0' ? "must not be empty" : NULL;
-}
-
-static const char *
 set_ack(struct options *options, const char *value)
 {
 	int ack = find_word(acks, value);
@@ -192,30 +171,6 @@ set_framing(struct options *options, const char *value)
 }
 
 static const char *
-set_batch_records(struct options *options, const char *value)
-{
-	return read_positive(value, BATCH_RECORDS_MAX, &options->batch_records) ? NULL : "must be a number of records, 1 to 1000000";
-}
-
-static const char *
-set_connections(struct options *options, const char *value)
-{
-	return read_positive(value, 100000, &options->connections) ? NULL : "must be a number, 1 to 100000";
-}
-
-static const char *
-set_in_flight(struct options *options, const char *value)
-{
-	return read_positive(value, 100000, &options->in_flight) ? NULL : "must be a number of requests, 1 to 100000";
-}
-
-static const char *
-set_rate(struct options *options, const char *value)
-{
-	return read_positive(value, 1000000000, &options->rate) ? NULL : "must be a number of records per second, 1 to 1000000000";
-}
-
-static const char *
 set_duration(struct options *options, const char *value)
 {
 	if (read_time(value, UNITS_SECONDS, &options->duration_ms) != 0 || options->duration_ms == 0)
@@ -231,38 +186,6 @@ set_record_size(struct options *options, const char *value)
 	if (units_parse_size(value, &bytes) != 0 || bytes == 0 || bytes >= LB_FRAME_MAX_BYTES)
 		return "must be a size above 0 and below 8MiB, such as 100, 4K or 1MiB";
 	options->record_bytes = (int32_t)bytes;
-	return NULL;
-}
-
-static const char *
-set_offsets(struct options *options, const char *value)
-{
-	(void)value;
-	options->offsets = true;
-	return NULL;
-}
-
-static const char *
-set_times(struct options *options, const char *value)
-{
-	(void)value;
-	options->times = true;
-	return NULL;
-}
-
-static const char *
-set_retry(struct options *options, const char *value)
-{
-	(void)value;
-	options->retry = true;
-	return NULL;
-}
-
-static const char *
-set_wait_for_space(struct options *options, const char *value)
-{
-	(void)value;
-	options->wait_for_space = true;
 	return NULL;
 }
 
@@ -307,20 +230,6 @@ set_to(struct options *options, const char *value)
 		options->to = OPTIONS_TO_OFFSET;
 	else
 		return "must be end, never or an offset";
-	return NULL;
-}
-
-static const char *
-set_seek_to(struct options *options, const char *value)
-{
-	options->seek_to = value;
-	return NULL;
-}
-
-static const char *
-set_seek_at_most(struct options *options, const char *value)
-{
-	options->seek_at_most = value;
 	return NULL;
 }
 
@@ -374,13 +283,6 @@ set_following(struct options *options, const char *value)
 	(void)value;
 	options->to = OPTIONS_TO_NEVER;
 	return NULL;
-}
-
-static const char *
-set_checkpoint(struct options *options, const char *value)
-{
-	options->checkpoint = value;
-	return value[0] == '\0' ? "must be a file" : NULL;
 }
 
 static const char *
@@ -449,75 +351,12 @@ set_format(struct options *options, const char *value)
 	return find_word(formats, value) < 0 ? "must be crc32c or plain" : NULL;
 }
 
-static const char *
-set_payload(struct options *options, const char *value)
-{
-	(void)value;
-	options->payload = true;
-	return NULL;
-}
-
 /* With what else dump tells of a record in JSON nobody needs another way to say -o jsonl. */
 static const char *
 set_dump_framing(struct options *options, const char *value)
 {
 	return set_framing(options, value) == NULL && options->framing != FRAMING_JSONL ? NULL :
 	    "must be lines, nul, len32 or none";
-}
-
-static const char *
-set_apply(struct options *options, const char *value)
-{
-	(void)value;
-	options->apply = true;
-	return NULL;
-}
-
-static const char *
-set_quick(struct options *options, const char *value)
-{
-	(void)value;
-	options->quick = true;
-	return NULL;
-}
-
-static const char *
-set_strict(struct options *options, const char *value)
-{
-	(void)value;
-	options->strict = true;
-	return NULL;
-}
-
-static const char *
-set_drop_damaged(struct options *options, const char *value)
-{
-	(void)value;
-	options->drop_damaged = true;
-	return NULL;
-}
-
-static const char *
-set_keep_damaged(struct options *options, const char *value)
-{
-	(void)value;
-	options->keep_damaged = true;
-	return NULL;
-}
-
-static const char *
-set_continuous(struct options *options, const char *value)
-{
-	(void)value;
-	options->continuous = true;
-	return NULL;
-}
-
-static const char *
-set_state(struct options *options, const char *value)
-{
-	options->state = value;
-	return value[0] == '\0' ? "must be a directory" : NULL;
 }
 
 static const char *
@@ -548,160 +387,136 @@ add_excluded(struct options *options, const char *value)
 	return lb_topic_name_valid(value) ? NULL : "must be the name of one topic; repeat the option for more";
 }
 
-static const char *
-set_no_report(struct options *options, const char *value)
-{
-	(void)value;
-	options->no_report = true;
-	return NULL;
-}
+/* The offset of a field of struct options. It does not compile if the field has another type. */
+/* NOLINTNEXTLINE(bugprone-macro-parentheses): a type cannot be in parentheses here */
+#define FIELD(name, c_type) _Generic(((struct options *)NULL)->name, c_type: offsetof(struct options, name))
 
-static const char *
-set_at(struct options *options, const char *value)
-{
-	options->at = value;
-	return value[0] == '\0' ? "must be a time or the name of a piece" : NULL;
-}
+#define FLAG(name) { .type = OPTION_FLAG, .field = FIELD(name, bool) }
+#define TEXT(name) { .type = OPTION_TEXT, .field = FIELD(name, const char *) }
+#define NONEMPTY(name, text) { .type = OPTION_NONEMPTY, .field = FIELD(name, const char *), .problem = (text) }
+#define POSITIVE(name, limit, text) { .type = OPTION_POSITIVE, .field = FIELD(name, int32_t), .max = (limit), .problem = (text) }
+#define SETTER(function) { .type = OPTION_SETTER, .set = (function) }
+#define REPEATED(function) { .type = OPTION_REPEATED, .set = (function) }
 
-static const char *
-set_positions(struct options *options, const char *value)
-{
-	options->positions = value;
-	return value[0] == '\0' ? "must be a directory" : NULL;
-}
-
-static const char *
-set_list(struct options *options, const char *value)
-{
-	(void)value;
-	options->list = true;
-	return NULL;
-}
-
-static const char *
-set_control(struct options *options, const char *value)
-{
-	options->control = value;
-	return value[0] == '\0' ? "must be the path of a socket" : NULL;
-}
-
-static const char *
-set_watch(struct options *options, const char *value)
-{
-	(void)value;
-	options->watch = true;
-	return NULL;
-}
-
-static const char *
-set_check(struct options *options, const char *value)
-{
-	(void)value;
-	options->check = true;
-	return NULL;
-}
-
-static const char *
-set_summary(struct options *options, const char *value)
-{
-	(void)value;
-	options->summary = true;
-	return NULL;
-}
-
-static const char *
-set_all(struct options *options, const char *value)
-{
-	(void)value;
-	options->all = true;
-	return NULL;
-}
-
+/* The help lists the options in this order. */
 static const struct option option_table[] = {
-	{ "-p", "N", VERB_PRODUCE, set_partition, NULL, "all records go to partition N" },
-	{ "-k", "KEY", VERB_PRODUCE, set_key, NULL, "all records go to the partition of KEY" },
-	{ "--key-delim", "STRING", VERB_PRODUCE, set_key_delimiter, NULL,
+	{ "-p", "N", VERB_PRODUCE, SETTER(set_partition), NULL, "all records go to partition N" },
+	{ "-k", "KEY", VERB_PRODUCE, TEXT(key), NULL, "all records go to the partition of KEY" },
+	{ "--key-delim", "STRING", VERB_PRODUCE, NONEMPTY(key_delimiter, "must not be empty"), NULL,
 	    "use the text before STRING as the record's key; the key is not sent" },
-	{ "-a", "ACK", VERB_PRODUCE | VERB_BENCH, set_ack, acks, "none, written or forced [written]" },
-	{ "--batch-records", "N", VERB_PRODUCE, set_batch_records, NULL, "at most N records in a request" },
-	{ "--linger", "TIME", VERB_PRODUCE, set_linger, NULL, "wait up to TIME to fill a batch [5ms]" },
-	{ "--offsets", NULL, VERB_PRODUCE, set_offsets, NULL, "print partition and offset of each acknowledged record" },
-	{ "--retry", NULL, VERB_PRODUCE, set_retry, NULL, "after a broker crash, send unanswered records again: at least once" },
-	{ "--wait-for-space", NULL, VERB_PRODUCE, set_wait_for_space, NULL, "with --retry: wait while the broker's disk is full" },
-	{ "--on-bad-record", "WHAT", VERB_PRODUCE, set_on_bad_record, bad_records,
+	{ "-a", "ACK", VERB_PRODUCE | VERB_BENCH, SETTER(set_ack), acks, "none, written or forced [written]" },
+	{ "--batch-records", "N", VERB_PRODUCE,
+	    POSITIVE(batch_records, BATCH_RECORDS_MAX, "must be a number of records, 1 to 1000000"), NULL,
+	    "at most N records in a request" },
+	{ "--linger", "TIME", VERB_PRODUCE, SETTER(set_linger), NULL, "wait up to TIME to fill a batch [5ms]" },
+	{ "--offsets", NULL, VERB_PRODUCE, FLAG(offsets), NULL, "print partition and offset of each acknowledged record" },
+	{ "--retry", NULL, VERB_PRODUCE, FLAG(retry), NULL, "after a broker crash, send unanswered records again: at least once" },
+	{ "--wait-for-space", NULL, VERB_PRODUCE, FLAG(wait_for_space), NULL,
+	    "with --retry: wait while the broker's disk is full" },
+	{ "--on-bad-record", "WHAT", VERB_PRODUCE, SETTER(set_on_bad_record), bad_records,
 	    "fail, or skip and count: a record that is too large or malformed [fail]" },
-	{ "--expect", "OFFSET", VERB_PRODUCE, set_expect, NULL, "append the whole input at OFFSET of one partition, or exit with 11" },
-	{ "--record-size", "SIZE", VERB_BENCH, set_record_size, NULL, "bytes in a record [100]" },
-	{ "--batch-records", "N", VERB_BENCH, set_batch_records, NULL, "records in a request [up to 100; with a rate: 1]" },
-	{ "--in-flight", "N", VERB_BENCH, set_in_flight, NULL, "unanswered requests per connection [up to 8; with a rate: 128]" },
-	{ "--rate", "N", VERB_BENCH, set_rate, NULL, "send N records per second on a fixed schedule [no limit; e2e: 1000]" },
-	{ "--connections", "N", VERB_BENCH, set_connections, NULL, "producing connections [one per worker]; fetch: readers [1]" },
-	{ "-p", "N", VERB_BENCH, set_partition, NULL, "use only partition N [all]" },
-	{ "-p", "N,...", VERB_READERS, set_selection, NULL, "read only these partitions, such as 0,2,4 [all]" },
-	{ "--duration", "TIME", VERB_BENCH, set_duration, NULL, "stop after TIME [5s; with -n: no limit]" },
-	{ "-f", NULL, VERB_TAIL, set_following, NULL, "keep waiting for new records" },
-	{ "-n", "N", VERB_TAIL, set_last, NULL, "begin with the last N records of each partition [10]" },
-	{ "--from", "WHERE", VERB_RANGED, set_from, starts,
+	{ "--expect", "OFFSET", VERB_PRODUCE, SETTER(set_expect), NULL,
+	    "append the whole input at OFFSET of one partition, or exit with 11" },
+	{ "--record-size", "SIZE", VERB_BENCH, SETTER(set_record_size), NULL, "bytes in a record [100]" },
+	{ "--batch-records", "N", VERB_BENCH,
+	    POSITIVE(batch_records, BATCH_RECORDS_MAX, "must be a number of records, 1 to 1000000"), NULL,
+	    "records in a request [up to 100; with a rate: 1]" },
+	{ "--in-flight", "N", VERB_BENCH, POSITIVE(in_flight, 100000, "must be a number of requests, 1 to 100000"), NULL,
+	    "unanswered requests per connection [up to 8; with a rate: 128]" },
+	{ "--rate", "N", VERB_BENCH, POSITIVE(rate, 1000000000, "must be a number of records per second, 1 to 1000000000"), NULL,
+	    "send N records per second on a fixed schedule [no limit; e2e: 1000]" },
+	{ "--connections", "N", VERB_BENCH, POSITIVE(connections, 100000, "must be a number, 1 to 100000"), NULL,
+	    "producing connections [one per worker]; fetch: readers [1]" },
+	{ "-p", "N", VERB_BENCH, SETTER(set_partition), NULL, "use only partition N [all]" },
+	{ "-p", "N,...", VERB_READERS, SETTER(set_selection), NULL, "read only these partitions, such as 0,2,4 [all]" },
+	{ "--duration", "TIME", VERB_BENCH, SETTER(set_duration), NULL, "stop after TIME [5s; with -n: no limit]" },
+	{ "-f", NULL, VERB_TAIL, SETTER(set_following), NULL, "keep waiting for new records" },
+	{ "-n", "N", VERB_TAIL, SETTER(set_last), NULL, "begin with the last N records of each partition [10]" },
+	{ "--from", "WHERE", VERB_RANGED, SETTER(set_from), starts,
 	    "earliest, latest, checkpoint, an offset, or -N: the last N [earliest; follow: latest]" },
-	{ "--to", "WHERE", VERB_RANGED, set_to, ends, "end (as it is at the start), never, or an offset [end; follow: never]" },
-	{ "--since", "WHEN", VERB_RANGED, set_since, NULL, "begin at a time: 10m (ago), 14:05, yesterday, ISO 8601 or @SECONDS" },
-	{ "--until", "WHEN", VERB_RANGED, set_until, NULL, "stop at a time; follow waits for it" },
-	{ "--from", "OFFSET", VERB_DUMP, set_from_offset, NULL, "begin with the record at OFFSET" },
-	{ "-n", "MAX", VERB_RANGED | VERB_DUMP | VERB_BENCH, set_count, NULL, "stop after MAX records" },
-	{ "--checkpoint", "FILE", VERB_RANGED, set_checkpoint, NULL, "keep the position in FILE; without --from, begin there" },
-	{ "--checkpoint", "FILE", VERB_TAIL, set_checkpoint, NULL, "save the position in FILE, but do not start from it" },
-	{ "--checkpoint", "FILE", VERB_TOPICS, add_checkpoint, NULL,
+	{ "--to", "WHERE", VERB_RANGED, SETTER(set_to), ends,
+	    "end (as it is at the start), never, or an offset [end; follow: never]" },
+	{ "--since", "WHEN", VERB_RANGED, SETTER(set_since), NULL,
+	    "begin at a time: 10m (ago), 14:05, yesterday, ISO 8601 or @SECONDS" },
+	{ "--until", "WHEN", VERB_RANGED, SETTER(set_until), NULL, "stop at a time; follow waits for it" },
+	{ "--from", "OFFSET", VERB_DUMP, SETTER(set_from_offset), NULL, "begin with the record at OFFSET" },
+	{ "-n", "MAX", VERB_RANGED | VERB_DUMP | VERB_BENCH, SETTER(set_count), NULL, "stop after MAX records" },
+	{ "--checkpoint", "FILE", VERB_RANGED, NONEMPTY(checkpoint, "must be a file"), NULL,
+	    "keep the position in FILE; without --from, begin there" },
+	{ "--checkpoint", "FILE", VERB_TAIL, NONEMPTY(checkpoint, "must be a file"), NULL,
+	    "save the position in FILE, but do not start from it" },
+	{ "--checkpoint", "FILE", VERB_TOPICS, REPEATED(add_checkpoint), NULL,
 	    "show position and lag of FILE or a consumer's directory; may be repeated" },
-	{ "--times", NULL, VERB_READERS, set_times, NULL, "show when each record was written, in UTC and to the second" },
-	{ "--times", NULL, VERB_TOPICS, set_times, NULL, "show the times of the oldest and newest records, and the lag in seconds" },
-	{ "--exec", "COMMAND", VERB_READERS, set_exec, NULL, "give each batch to COMMAND's stdin; it counts as read after exit 0" },
-	{ "--linger", "TIME", VERB_READERS, set_read_linger, NULL, "at the end of a log, gather records for up to TIME, such as 5s [0]" },
-	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, set_max_bytes, NULL, "bytes to ask for at a time [1MiB]" },
-	{ "--memory", "SIZE", VERB_READERS, set_memory, NULL, "for fetched records of all partitions [64MiB]" },
-	{ "--on-gap", "WHAT", VERB_READERS, set_on_gap, gaps,
+	{ "--times", NULL, VERB_READERS, FLAG(times), NULL, "show when each record was written, in UTC and to the second" },
+	{ "--times", NULL, VERB_TOPICS, FLAG(times), NULL,
+	    "show the times of the oldest and newest records, and the lag in seconds" },
+	{ "--exec", "COMMAND", VERB_READERS, SETTER(set_exec), NULL,
+	    "give each batch to COMMAND's stdin; it counts as read after exit 0" },
+	{ "--linger", "TIME", VERB_READERS, SETTER(set_read_linger), NULL,
+	    "at the end of a log, gather records for up to TIME, such as 5s [0]" },
+	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, SETTER(set_max_bytes), NULL, "bytes to ask for at a time [1MiB]" },
+	{ "--memory", "SIZE", VERB_READERS, SETTER(set_memory), NULL, "for fetched records of all partitions [64MiB]" },
+	{ "--on-gap", "WHAT", VERB_READERS, SETTER(set_on_gap), gaps,
 	    "fail, earliest or latest: when the wanted offset is gone [fail]" },
-	{ "--framing", "FRAMING", VERB_PRODUCE | VERB_READERS, set_framing, framing_names, "lines, nul, len32, jsonl or none [lines]" },
-	{ "--payload", NULL, VERB_DUMP, set_payload, NULL, "show the payloads too" },
-	{ "--framing", "FRAMING", VERB_DUMP, set_dump_framing, framing_names,
+	{ "--framing", "FRAMING", VERB_PRODUCE | VERB_READERS, SETTER(set_framing), framing_names,
+	    "lines, nul, len32, jsonl or none [lines]" },
+	{ "--payload", NULL, VERB_DUMP, FLAG(payload), NULL, "show the payloads too" },
+	{ "--framing", "FRAMING", VERB_DUMP, SETTER(set_dump_framing), framing_names,
 	    "write the payloads and nothing else: lines, nul, len32 or none" },
-	{ "--format", "FORMAT", VERB_OFFLINE, set_format, formats, "record format: crc32c or plain [detected from the log]" },
-	{ "--apply", NULL, VERB_REPAIR, set_apply, NULL, "change the files; without it, only show the plan" },
-	{ "--drop-damaged", NULL, VERB_REPAIR, set_drop_damaged, NULL, "also turn damaged records into gaps; other offsets stay" },
-	{ "--before", "LIMIT", VERB_TRIM, set_before, NULL, "records before an offset, or a time: 7d (ago), yesterday or @SECONDS" },
-	{ "--all", NULL, VERB_TRIM, set_all, NULL, "all records that exist now" },
-	{ "--apply", NULL, VERB_TRIM, set_apply, NULL, "remove the records; without it, only show what would go" },
-	{ "--checkpoint", "PATH", VERB_SEEK, set_checkpoint, NULL, "a consumer's directory, a follower's file or a checkpoint" },
-	{ "--to", "WHERE", VERB_SEEK, set_seek_to, targets, "earliest, end, an offset, or a position such as 0:17,1:250" },
-	{ "--since", "WHEN", VERB_SEEK, set_since, NULL, "only move back, to a time: 10m (ago), 14:05, yesterday or ISO 8601" },
-	{ "--at-most", "POSITION", VERB_SEEK, set_seek_at_most, NULL, "only move back, to the position that restore printed" },
-	{ "--apply", NULL, VERB_SEEK, set_apply, NULL, "save the new positions; without it, only show them" },
-	{ "--quick", NULL, VERB_BACKUP, set_quick, NULL, "do not verify what earlier runs have copied" },
-	{ "--keep-damaged", NULL, VERB_BACKUP, set_keep_damaged, NULL, "also copy a log with damaged records; the exit status stays 6" },
-	{ "--continuous", NULL, VERB_BACKUP, set_continuous, NULL, "send new records until stopped; DEST may be rclone:REMOTE:PATH" },
-	{ "--state", "DIR", VERB_BACKUP, set_state, NULL, "with --continuous: keep the progress in DIR" },
-	{ "--every", "TIME", VERB_BACKUP, set_every, NULL, "with --continuous: the time between rounds [10s]" },
-	{ "--keep", "TIME", VERB_BACKUP, set_keep, NULL, "with --continuous: how far back a restore can go, at least [7d]" },
-	{ "--exclude", "TOPIC", VERB_BACKUP, add_excluded, NULL, "with --continuous: leave out TOPIC; may be repeated" },
-	{ "--checkpoint", "DIR", VERB_BACKUP, add_checkpoint, NULL, "with --continuous: copy a consumer's DIR too; may be repeated" },
-	{ "--no-report", NULL, VERB_BACKUP, set_no_report, NULL, "with --continuous: do not report the backup's age to the broker" },
-	{ "--list", NULL, VERB_RESTORE, set_list, NULL, "show the times that a continuous backup has; takes no DATA_DIR" },
-	{ "--at", "WHEN", VERB_RESTORE, set_at, NULL, "take the last point up to a time: 10m (ago), 14:05 or ISO 8601 [the newest]" },
-	{ "--positions", "DIR", VERB_RESTORE, set_positions, NULL, "put the consumers' directories below DIR, which is new or empty" },
-	{ "--summary", NULL, VERB_CLIENTS, set_summary, NULL, "one line for each topic and reader's name, the largest lag first" },
-	{ "--watch", NULL, VERB_STATUS, set_watch, NULL, "refresh every 2 seconds, with rates, until interrupted" },
-	{ "--check", NULL, VERB_STATUS, set_check, NULL, "for monitoring: print ok, or print the problem and exit with 3" },
-	{ "--check", NULL, VERB_PING, set_check, NULL, "for monitoring: exit with 3 unless every partition is open" },
-	{ "--strict", NULL, VERB_RELOAD, set_strict, NULL, "also fail if the next start would lack descriptors or a directory" },
-	{ "--all", NULL, VERB_RESTART_WORKER, set_all, NULL, "all workers, one after the other" },
-	{ "-b", "ADDR", VERB_ONLINE, set_address, NULL, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
-	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_CLIENTS | VERB_BACKUP, set_timeout, timeouts,
+	{ "--format", "FORMAT", VERB_OFFLINE, SETTER(set_format), formats,
+	    "record format: crc32c or plain [detected from the log]" },
+	{ "--apply", NULL, VERB_REPAIR, FLAG(apply), NULL, "change the files; without it, only show the plan" },
+	{ "--drop-damaged", NULL, VERB_REPAIR, FLAG(drop_damaged), NULL,
+	    "also turn damaged records into gaps; other offsets stay" },
+	{ "--before", "LIMIT", VERB_TRIM, SETTER(set_before), NULL,
+	    "records before an offset, or a time: 7d (ago), yesterday or @SECONDS" },
+	{ "--all", NULL, VERB_TRIM, FLAG(all), NULL, "all records that exist now" },
+	{ "--apply", NULL, VERB_TRIM, FLAG(apply), NULL, "remove the records; without it, only show what would go" },
+	{ "--checkpoint", "PATH", VERB_SEEK, NONEMPTY(checkpoint, "must be a file"), NULL,
+	    "a consumer's directory, a follower's file or a checkpoint" },
+	{ "--to", "WHERE", VERB_SEEK, TEXT(seek_to), targets, "earliest, end, an offset, or a position such as 0:17,1:250" },
+	{ "--since", "WHEN", VERB_SEEK, SETTER(set_since), NULL,
+	    "only move back, to a time: 10m (ago), 14:05, yesterday or ISO 8601" },
+	{ "--at-most", "POSITION", VERB_SEEK, TEXT(seek_at_most), NULL, "only move back, to the position that restore printed" },
+	{ "--apply", NULL, VERB_SEEK, FLAG(apply), NULL, "save the new positions; without it, only show them" },
+	{ "--quick", NULL, VERB_BACKUP, FLAG(quick), NULL, "do not verify what earlier runs have copied" },
+	{ "--keep-damaged", NULL, VERB_BACKUP, FLAG(keep_damaged), NULL,
+	    "also copy a log with damaged records; the exit status stays 6" },
+	{ "--continuous", NULL, VERB_BACKUP, FLAG(continuous), NULL,
+	    "send new records until stopped; DEST may be rclone:REMOTE:PATH" },
+	{ "--state", "DIR", VERB_BACKUP, NONEMPTY(state, "must be a directory"), NULL,
+	    "with --continuous: keep the progress in DIR" },
+	{ "--every", "TIME", VERB_BACKUP, SETTER(set_every), NULL, "with --continuous: the time between rounds [10s]" },
+	{ "--keep", "TIME", VERB_BACKUP, SETTER(set_keep), NULL,
+	    "with --continuous: how far back a restore can go, at least [7d]" },
+	{ "--exclude", "TOPIC", VERB_BACKUP, REPEATED(add_excluded), NULL, "with --continuous: leave out TOPIC; may be repeated" },
+	{ "--checkpoint", "DIR", VERB_BACKUP, REPEATED(add_checkpoint), NULL,
+	    "with --continuous: copy a consumer's DIR too; may be repeated" },
+	{ "--no-report", NULL, VERB_BACKUP, FLAG(no_report), NULL,
+	    "with --continuous: do not report the backup's age to the broker" },
+	{ "--list", NULL, VERB_RESTORE, FLAG(list), NULL, "show the times that a continuous backup has; takes no DATA_DIR" },
+	{ "--at", "WHEN", VERB_RESTORE, NONEMPTY(at, "must be a time or the name of a piece"), NULL,
+	    "take the last point up to a time: 10m (ago), 14:05 or ISO 8601 [the newest]" },
+	{ "--positions", "DIR", VERB_RESTORE, NONEMPTY(positions, "must be a directory"), NULL,
+	    "put the consumers' directories below DIR, which is new or empty" },
+	{ "--summary", NULL, VERB_CLIENTS, FLAG(summary), NULL,
+	    "one line for each topic and reader's name, the largest lag first" },
+	{ "--watch", NULL, VERB_STATUS, FLAG(watch), NULL, "refresh every 2 seconds, with rates, until interrupted" },
+	{ "--check", NULL, VERB_STATUS, FLAG(check), NULL, "for monitoring: print ok, or print the problem and exit with 3" },
+	{ "--check", NULL, VERB_PING, FLAG(check), NULL, "for monitoring: exit with 3 unless every partition is open" },
+	{ "--strict", NULL, VERB_RELOAD, FLAG(strict), NULL, "also fail if the next start would lack descriptors or a directory" },
+	{ "--all", NULL, VERB_RESTART_WORKER, FLAG(all), NULL, "all workers, one after the other" },
+	{ "-b", "ADDR", VERB_ONLINE, TEXT(address), NULL, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
+	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_CLIENTS | VERB_BACKUP, SETTER(set_timeout), timeouts,
 	    "give up after TIME without progress; off: keep waiting [30s]" },
-	{ "--timeout", "TIME", VERB_ORDERS, set_timeout, timeouts, "stop waiting after TIME; the broker continues the operation [2min]" },
-	{ "-o", "FORMAT", VERB_ALL, set_output, outputs, "text, json or jsonl; for topics --checkpoint, also prometheus [text]" },
-	{ "--control", "PATH", VERB_CONTROL, set_control, NULL,
+	{ "--timeout", "TIME", VERB_ORDERS, SETTER(set_timeout), timeouts,
+	    "stop waiting after TIME; the broker continues the operation [2min]" },
+	{ "-o", "FORMAT", VERB_ALL, SETTER(set_output), outputs,
+	    "text, json or jsonl; for topics --checkpoint, also prometheus [text]" },
+	{ "--control", "PATH", VERB_CONTROL, NONEMPTY(control, "must be the path of a socket"), NULL,
 	    "the broker's control socket [/run/logbroker/control.sock]" },
-	{ "-h", NULL, VERB_ALL, NULL, NULL, "this help" },
-	{ "--version", NULL, VERB_ALL, NULL, NULL, "name and version" },
+	{ "-h", NULL, VERB_ALL, { .type = OPTION_BUILT_IN }, NULL, "this help" },
+	{ "--version", NULL, VERB_ALL, { .type = OPTION_BUILT_IN }, NULL, "name and version" },
 };
 enum { OPTION_COUNT = sizeof(option_table) / sizeof(option_table[0]) };
 
@@ -758,6 +573,31 @@ options_find(const char *text, const struct verb *verb, const char **attached)
 			break;
 	}
 	return found;
+}
+
+const char *
+options_set(const struct option *option, const char *value, struct options *options)
+{
+	const struct option_target *target = &option->target;
+	void *field = (char *)options + target->field;
+
+	switch (target->type) {
+	case OPTION_BUILT_IN:
+		break;
+	case OPTION_FLAG:
+		*(bool *)field = true;
+		break;
+	case OPTION_TEXT:
+	case OPTION_NONEMPTY:
+		*(const char **)field = value;
+		return target->type == OPTION_NONEMPTY && value[0] == '\0' ? target->problem : NULL;
+	case OPTION_POSITIVE:
+		return read_positive(value, target->max, field) ? NULL : target->problem;
+	case OPTION_SETTER:
+	case OPTION_REPEATED:
+		return target->set(options, value);
+	}
+	return NULL;
 }
 
 /* May it stand ahead of the verb? */
@@ -818,7 +658,7 @@ choose_help(const struct verb *verbs, char **words, const struct verb **verb)
 static enum options_wish
 apply_option(const struct option *option, const char *value, struct options *options)
 {
-	const char *problem = option->set(options, value);
+	const char *problem = options_set(option, value, options);
 
 	if (problem == NULL)
 		return OPTIONS_RUN;
@@ -834,12 +674,11 @@ static bool
 check_repetition(const struct option *option, const char *value, const char **given)
 {
 	const char *unused, **slot = &given[options_find(option->name, NULL, &unused) - option_table], *earlier = *slot;
-	bool is_list = option->set == add_checkpoint || option->set == add_excluded;
 
 	*slot = value;
-	if (earlier == NULL || value == NULL || strcmp(earlier, value) == 0 || is_list)
+	if (earlier == NULL || value == NULL || strcmp(earlier, value) == 0 || option->target.type == OPTION_REPEATED)
 		return true;
-	if (option->set == set_selection) {
+	if (strcmp(option->argument, "N,...") == 0) {
 		tool_say("-p is given twice; list the partitions in one, such as -p 0,2,4");
 		return false;
 	}

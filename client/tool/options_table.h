@@ -4,12 +4,31 @@
 
 #include "client/tool/options.h"
 
+enum option_type {
+	OPTION_BUILT_IN,	/* options_read handles it */
+	OPTION_FLAG,		/* a bool; the option takes no value */
+	OPTION_TEXT,		/* any string */
+	OPTION_NONEMPTY,	/* a string that is not empty */
+	OPTION_POSITIVE,	/* an int32_t from 1 to `max` */
+	OPTION_SETTER,		/* `set` checks and stores the value */
+	OPTION_REPEATED,	/* `set` adds the value to a list */
+};
+
+/* How an option is stored. The table's macros fill it in, and check the field's type. */
+struct option_target {
+	enum option_type type;
+	int32_t max;
+	size_t field;		/* an offset in struct options */
+	const char *problem;	/* the message for a bad value: "must be ..." */
+	const char *(*set)(struct options *options, const char *value);
+};
+
 /* Several options may have one name, for different verbs. */
 struct option {
 	const char *name;	/* with its dashes: one before a letter, two before a word */
 	const char *argument;	/* NULL: takes none */
 	unsigned verbs;
-	const char *(*set)(struct options *options, const char *value);		/* NULL: read_option handles it */
+	struct option_target target;
 	const char *const *keywords;	/* NULL, or a list that ends with NULL; the setter may refuse some */
 	const char *help;
 };
@@ -19,6 +38,9 @@ const struct option *options_next(const struct verb *verb, const struct option *
 
 /* Finds the option in `text`, preferably one of `verb`. *attached becomes the value in the same word, or NULL. */
 const struct option *options_find(const char *text, const struct verb *verb, const char **attached);
+
+/* Stores the value, which is NULL for a flag. Returns NULL, or what is wrong with the value. */
+const char *options_set(const struct option *option, const char *value, struct options *options);
 
 const struct verb *options_find_verb(const struct verb *verbs, const char *name);
 
