@@ -1,6 +1,7 @@
 # What all verbs use: the command line and the control socket.
 libverb_a_SOURCES = \
-	%D%/control.c %D%/control.h %D%/listeners.c %D%/listeners.h %D%/options.c %D%/options.h %D%/options_table.h \
+	%D%/control.c %D%/control.h %D%/listeners.c %D%/listeners.h %D%/options.c %D%/options.h \
+	%D%/options_rules.c %D%/options_rules.h %D%/options_table.c %D%/options_table.h \
 	%D%/selection.c %D%/selection.h %D%/verb.c %D%/verb.h
 # The verbs that talk to a broker.
 logbroker_SOURCES += \

@@ -1,611 +1,25 @@
 /*
- * The command line.
+ * Reads the command line and adds the defaults. options_table.c has the options, and options_rules.c their rules.
  */
 #include "client/tool/options.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
-#include "client/shared/moment.h"
 #include "client/shared/tool.h"
+#include "client/tool/options_rules.h"
 #include "client/tool/options_table.h"
-#include "client/tool/selection.h"
 #include "common/clock.h"
-#include "common/number.h"
-#include "common/record.h"
 #include "common/spelling.h"
-#include "common/units.h"
 
 enum {
-	LINGER_MAX_MS = 60000,
 	ORDER_TIMEOUT_MS = 120000,
 	LINGER_MS = 5,
-	LINGER_DOUBTFUL_MS = 60,	/* for a reader, a bare number up to this was probably meant as seconds */
 	TAIL_RECORDS = 10,
-	EVERY_MIN_MS = 10,
 	EVERY_MS = 10000,
 	KEEP_MS = 7 * 86400 * 1000,
-	BATCH_RECORDS_MAX = 1000000,
 };
-
-/* The keywords of options, for their setters and for completion. */
-static const char *const outputs[] = { "text", "json", "jsonl", NULL };
-static const char *const acks[] = { [LB_ACK_NONE] = "none", [LB_ACK_WRITTEN] = "written", [LB_ACK_FORCED] = "forced", NULL };
-static const char *const starts[] = { [OPTIONS_FROM_EARLIEST] = "earliest", [OPTIONS_FROM_LATEST] = "latest",
-	[OPTIONS_FROM_CHECKPOINT] = "checkpoint", NULL };
-static const char *const ends[] = { [OPTIONS_TO_END] = "end", [OPTIONS_TO_NEVER] = "never", NULL };
-static const char *const targets[] = { "earliest", "end", NULL };
-static const char *const gaps[] = { [LB_GAP_FAIL] = "fail", [LB_GAP_EARLIEST] = "earliest", [LB_GAP_LATEST] = "latest", NULL };
-static const char *const timeouts[] = { "off", NULL };
-static const char *const bad_records[] = { "fail", "skip", NULL };
-static const char *const formats[] = { "crc32c", "plain", NULL };
-
-static int
-read_whole_number(const char *text, int64_t max, int64_t *number)
-{
-	int64_t value = number_parse(text, max);
-
-	if (value < 0)
-		return -1;
-	*number = value;
-	return 0;
-}
-
-/* Reads a number from 1 to max. */
-static bool
-read_positive(const char *text, int32_t max, int32_t *result)
-{
-	int64_t number;
-
-	if (read_whole_number(text, max, &number) != 0 || number == 0)
-		return false;
-	*result = (int32_t)number;
-	return true;
-}
-
-/* The place of `word` among the words, which end with NULL; -1 when it is none of them. */
-static int
-find_word(const char *const *words, const char *word)
-{
-	for (int i = 0; words[i] != NULL; i++)
-		if (strcmp(word, words[i]) == 0)
-			return i;
-	return -1;
-}
-
-/* Parses a time and rounds it up to milliseconds. Returns 0, or -1. */
-static int
-read_time(const char *value, enum units_default bare, int *ms)
-{
-	int64_t us;
-
-	if (units_parse_time(value, bare, &us) != 0 || us > INT32_MAX / 4 * (int64_t)UNITS_MILLISECONDS)
-		return -1;
-	*ms = (int)((us + UNITS_MILLISECONDS - 1) / UNITS_MILLISECONDS);
-	return 0;
-}
-
-/* Setters, for the options that no type fits. Each returns NULL, or what is wrong with the value ("must be ..."). */
-
-static const char *
-set_timeout(struct options *options, const char *value)
-{
-	if (strcmp(value, "off") == 0 || strcmp(value, "never") == 0 || strcmp(value, "infinity") == 0)
-		options->timeout_ms = OPTIONS_TIMEOUT_OFF_MS;
-	else if (read_time(value, UNITS_SECONDS, &options->timeout_ms) != 0 || options->timeout_ms == 0)
-		return "must be a time above 0, up to 6 days, such as 30 (seconds), 500ms or 1h30min; or off";
-	return NULL;
-}
-
-static const char *
-set_linger(struct options *options, const char *value)
-{
-	if (read_time(value, UNITS_MILLISECONDS, &options->linger_ms) != 0 || options->linger_ms > LINGER_MAX_MS)
-		return "must be a time up to 1min, such as 5 (milliseconds) or 0.5s";
-	return NULL;
-}
-
-static const char *
-set_read_linger(struct options *options, const char *value)
-{
-	if (read_time(value, UNITS_MILLISECONDS, &options->read_linger_ms) != 0)
-		return "must be a time from 0 to 6 days, such as 5s or 500ms";
-	if (number_parse(value, LINGER_DOUBTFUL_MS) > 0)
-		tool_say("--linger %s means %s milliseconds, which gathers little; for seconds, write %ss", value, value, value);
-	return NULL;
-}
-
-static const char *
-set_output(struct options *options, const char *value)
-{
-	int form = strcmp(value, "prometheus") == 0 ? OPTIONS_OUTPUT_PROMETHEUS : find_word(outputs, value);
-
-	if (form < 0)
-		return "must be text, json or jsonl; with topics --checkpoint, also prometheus";
-	options->output = (enum options_output)form;
-	return NULL;
-}
-
-static const char *
-set_partition(struct options *options, const char *value)
-{
-	int64_t number;
-
-	if (read_whole_number(value, 99998, &number) != 0)
-		return "must be a partition number, 0 to 99998";
-	options->partition = (int32_t)number;
-	return NULL;
-}
-
-static const char *
-set_selection(struct options *options, const char *value)
-{
-	options->selection = value;
-	return selection_count(value) > 0 ? NULL : "must be a partition number, 0 to 99998, or a list of different ones, such as 0,2,4";
-}
-
-static const char *
-set_ack(struct options *options, const char *value)
-{
-	int ack = find_word(acks, value);
-
-	if (ack < 0)
-		return "must be none, written or forced";
-	options->ack = (enum lb_ack)ack;
-	options->ack_given = true;
-	return NULL;
-}
-
-static const char *
-set_framing(struct options *options, const char *value)
-{
-	int framing = framing_parse(value);
-
-	if (framing < 0)
-		return "must be lines, nul, len32, jsonl or none";
-	options->framing = (enum framing)framing;
-	options->framed = true;
-	return NULL;
-}
-
-static const char *
-set_duration(struct options *options, const char *value)
-{
-	if (read_time(value, UNITS_SECONDS, &options->duration_ms) != 0 || options->duration_ms == 0)
-		return "must be a time above 0, up to 6 days, such as 10 (seconds), 500ms or 1min";
-	return NULL;
-}
-
-static const char *
-set_record_size(struct options *options, const char *value)
-{
-	int64_t bytes;
-
-	if (units_parse_size(value, &bytes) != 0 || bytes == 0 || bytes >= LB_FRAME_MAX_BYTES)
-		return "must be a size above 0 and below 8MiB, such as 100, 4K or 1MiB";
-	options->record_bytes = (int32_t)bytes;
-	return NULL;
-}
-
-static const char *
-set_on_bad_record(struct options *options, const char *value)
-{
-	options->skip_bad_records = strcmp(value, "skip") == 0;
-	return find_word(bad_records, value) < 0 ? "must be fail or skip" : NULL;
-}
-
-static const char *
-set_expect(struct options *options, const char *value)
-{
-	return read_whole_number(value, INT64_MAX, &options->expected_offset) == 0 ? NULL : "must be an offset in plain digits";
-}
-
-static const char *
-set_from(struct options *options, const char *value)
-{
-	static const char *const kcat_starts[] = { [OPTIONS_FROM_EARLIEST] = "beginning", [OPTIONS_FROM_LATEST] = "end", NULL };
-	int from = MAX(find_word(starts, value), find_word(kcat_starts, value));
-
-	if (from >= 0) {
-		options->from = (enum options_from)from;
-	} else {
-		options->from = value[0] == '-' ? OPTIONS_FROM_LAST : OPTIONS_FROM_OFFSET;
-		if (read_whole_number(value + (value[0] == '-'), INT64_MAX, &options->from_number) != 0)
-			return "must be earliest, latest, checkpoint, an offset, or -N for the last N records";
-	}
-	options->from_given = true;
-	return NULL;
-}
-
-static const char *
-set_to(struct options *options, const char *value)
-{
-	int to = find_word(ends, value);
-
-	if (to >= 0)
-		options->to = (enum options_to)to;
-	else if (read_whole_number(value, INT64_MAX, &options->to_offset) == 0)
-		options->to = OPTIONS_TO_OFFSET;
-	else
-		return "must be end, never or an offset";
-	return NULL;
-}
-
-static const char *
-set_since(struct options *options, const char *value)
-{
-	options->since_ms = moment_parse(value, options->now_ms, MOMENT_EARLIER);
-	return moment_explain(options->since_ms);
-}
-
-static const char *
-set_until(struct options *options, const char *value)
-{
-	options->until_ms = moment_parse(value, options->now_ms, MOMENT_LATER);
-	return moment_explain(options->until_ms);
-}
-
-/* A bare number is an offset or a mistake, although moment_parse would take it for a time. */
-static const char *
-set_before(struct options *options, const char *value)
-{
-	static const char wrong[] = "must be an offset in plain digits, or a time such as 7d (ago), 2026-01-31 or @1769868300";
-	const char *digits = value + strspn(value, " \t\n+-");
-
-	options->before_offset = options->before_ms = -1;
-	if (digits[strspn(digits, "0123456789., \t\n\r")] == '\0')
-		return read_whole_number(value, INT64_MAX - 1, &options->before_offset) == 0 ? NULL : wrong;
-	options->before_ms = moment_parse(value, options->now_ms, MOMENT_EARLIER);
-	return options->before_ms == MOMENT_INVALID ? wrong : moment_explain(options->before_ms);
-}
-
-static const char *
-set_count(struct options *options, const char *value)
-{
-	if (read_whole_number(value, INT64_MAX - 1, &options->count) != 0 || options->count == 0)
-		return "must be a number of records, 1 or more";
-	return NULL;
-}
-
-static const char *
-set_last(struct options *options, const char *value)
-{
-	if (read_whole_number(value, INT64_MAX - 1, &options->from_number) != 0)
-		return "must be a number of records, 0 or more";
-	return NULL;
-}
-
-static const char *
-set_following(struct options *options, const char *value)
-{
-	(void)value;
-	options->to = OPTIONS_TO_NEVER;
-	return NULL;
-}
-
-static const char *
-add_checkpoint(struct options *options, const char *value)
-{
-	if (options->checkpoint_count == OPTIONS_CHECKPOINTS_MAX)
-		return "is one too many; one command shows at most 256 files";
-	options->checkpoints[options->checkpoint_count++] = value;
-	return value[0] == '\0' ? "must be a file or directory" : NULL;
-}
-
-static const char *
-set_exec(struct options *options, const char *value)
-{
-	options->exec = value;
-	return value[strspn(value, " \t\n")] == '\0' ? "must be a shell command" : NULL;
-}
-
-static const char *
-set_memory(struct options *options, const char *value)
-{
-	int64_t bytes;
-
-	if (units_parse_size(value, &bytes) != 0 || bytes < LB_SUBSCRIPTION_MEMORY_MIN_BYTES || (uint64_t)bytes > SIZE_MAX / 2)
-		return "must be a size of at least 64KiB, such as 16MiB";
-	options->memory_bytes = (size_t)bytes;
-	return NULL;
-}
-
-static const char *
-set_max_bytes(struct options *options, const char *value)
-{
-	int64_t bytes;
-
-	if (units_parse_size(value, &bytes) != 0 || bytes == 0 || bytes > LB_FETCH_MAX_BYTES)
-		return "must be a size of 1 to 8388590 bytes, such as 4096, 64K or 1.5MiB";
-	options->max_bytes = (int32_t)bytes;
-	options->max_bytes_given = true;
-	return NULL;
-}
-
-static const char *
-set_on_gap(struct options *options, const char *value)
-{
-	int gap = find_word(gaps, value);
-
-	if (gap < 0)
-		return "must be fail, earliest or latest";
-	options->on_gap = (enum lb_gap)gap;
-	return NULL;
-}
-
-static const char *
-set_from_offset(struct options *options, const char *value)
-{
-	options->from = OPTIONS_FROM_OFFSET;
-	if (read_whole_number(value, INT64_MAX, &options->from_number) != 0)
-		return "must be an offset";
-	return NULL;
-}
-
-static const char *
-set_format(struct options *options, const char *value)
-{
-	options->format = strcmp(value, "plain") == 0 ? RECORD_PLAIN : RECORD_CRC32C;
-	return find_word(formats, value) < 0 ? "must be crc32c or plain" : NULL;
-}
-
-/* With what else dump tells of a record in JSON nobody needs another way to say -o jsonl. */
-static const char *
-set_dump_framing(struct options *options, const char *value)
-{
-	return set_framing(options, value) == NULL && options->framing != FRAMING_JSONL ? NULL :
-	    "must be lines, nul, len32 or none";
-}
-
-static const char *
-set_every(struct options *options, const char *value)
-{
-	if (read_time(value, UNITS_SECONDS, &options->every_ms) != 0 || options->every_ms < EVERY_MIN_MS)
-		return "must be a time from 10ms to 6 days, such as 10 (seconds) or 1min";
-	return NULL;
-}
-
-static const char *
-set_keep(struct options *options, const char *value)
-{
-	int64_t us;
-
-	if (units_parse_time(value, UNITS_REQUIRED, &us) != 0 || us < UNITS_SECONDS)
-		return "must be a time with a unit, from 1s on, such as 12h or 30d";
-	options->keep_ms = us / UNITS_MILLISECONDS;
-	return NULL;
-}
-
-static const char *
-add_excluded(struct options *options, const char *value)
-{
-	if (options->excluded_count == OPTIONS_EXCLUDED_MAX)
-		return "is one too many; a backup excludes at most 256 topics";
-	options->excluded[options->excluded_count++] = value;
-	return lb_topic_name_valid(value) ? NULL : "must be the name of one topic; repeat the option for more";
-}
-
-/* The offset of a field of struct options. It does not compile if the field has another type. */
-/* NOLINTNEXTLINE(bugprone-macro-parentheses): a type cannot be in parentheses here */
-#define FIELD(name, c_type) _Generic(((struct options *)NULL)->name, c_type: offsetof(struct options, name))
-
-#define FLAG(name) { .type = OPTION_FLAG, .field = FIELD(name, bool) }
-#define TEXT(name) { .type = OPTION_TEXT, .field = FIELD(name, const char *) }
-#define NONEMPTY(name, text) { .type = OPTION_NONEMPTY, .field = FIELD(name, const char *), .problem = (text) }
-#define POSITIVE(name, limit, text) { .type = OPTION_POSITIVE, .field = FIELD(name, int32_t), .max = (limit), .problem = (text) }
-#define SETTER(function) { .type = OPTION_SETTER, .set = (function) }
-#define REPEATED(function) { .type = OPTION_REPEATED, .set = (function) }
-
-/* The help lists the options in this order. */
-static const struct option option_table[] = {
-	{ "-p", "N", VERB_PRODUCE, SETTER(set_partition), NULL, "all records go to partition N" },
-	{ "-k", "KEY", VERB_PRODUCE, TEXT(key), NULL, "all records go to the partition of KEY" },
-	{ "--key-delim", "STRING", VERB_PRODUCE, NONEMPTY(key_delimiter, "must not be empty"), NULL,
-	    "use the text before STRING as the record's key; the key is not sent" },
-	{ "-a", "ACK", VERB_PRODUCE | VERB_BENCH, SETTER(set_ack), acks, "none, written or forced [written]" },
-	{ "--batch-records", "N", VERB_PRODUCE,
-	    POSITIVE(batch_records, BATCH_RECORDS_MAX, "must be a number of records, 1 to 1000000"), NULL,
-	    "at most N records in a request" },
-	{ "--linger", "TIME", VERB_PRODUCE, SETTER(set_linger), NULL, "wait up to TIME to fill a batch [5ms]" },
-	{ "--offsets", NULL, VERB_PRODUCE, FLAG(offsets), NULL, "print partition and offset of each acknowledged record" },
-	{ "--retry", NULL, VERB_PRODUCE, FLAG(retry), NULL, "after a broker crash, send unanswered records again: at least once" },
-	{ "--wait-for-space", NULL, VERB_PRODUCE, FLAG(wait_for_space), NULL,
-	    "with --retry: wait while the broker's disk is full" },
-	{ "--on-bad-record", "WHAT", VERB_PRODUCE, SETTER(set_on_bad_record), bad_records,
-	    "fail, or skip and count: a record that is too large or malformed [fail]" },
-	{ "--expect", "OFFSET", VERB_PRODUCE, SETTER(set_expect), NULL,
-	    "append the whole input at OFFSET of one partition, or exit with 11" },
-	{ "--record-size", "SIZE", VERB_BENCH, SETTER(set_record_size), NULL, "bytes in a record [100]" },
-	{ "--batch-records", "N", VERB_BENCH,
-	    POSITIVE(batch_records, BATCH_RECORDS_MAX, "must be a number of records, 1 to 1000000"), NULL,
-	    "records in a request [up to 100; with a rate: 1]" },
-	{ "--in-flight", "N", VERB_BENCH, POSITIVE(in_flight, 100000, "must be a number of requests, 1 to 100000"), NULL,
-	    "unanswered requests per connection [up to 8; with a rate: 128]" },
-	{ "--rate", "N", VERB_BENCH, POSITIVE(rate, 1000000000, "must be a number of records per second, 1 to 1000000000"), NULL,
-	    "send N records per second on a fixed schedule [no limit; e2e: 1000]" },
-	{ "--connections", "N", VERB_BENCH, POSITIVE(connections, 100000, "must be a number, 1 to 100000"), NULL,
-	    "producing connections [one per worker]; fetch: readers [1]" },
-	{ "-p", "N", VERB_BENCH, SETTER(set_partition), NULL, "use only partition N [all]" },
-	{ "-p", "N,...", VERB_READERS, SETTER(set_selection), NULL, "read only these partitions, such as 0,2,4 [all]" },
-	{ "--duration", "TIME", VERB_BENCH, SETTER(set_duration), NULL, "stop after TIME [5s; with -n: no limit]" },
-	{ "-f", NULL, VERB_TAIL, SETTER(set_following), NULL, "keep waiting for new records" },
-	{ "-n", "N", VERB_TAIL, SETTER(set_last), NULL, "begin with the last N records of each partition [10]" },
-	{ "--from", "WHERE", VERB_RANGED, SETTER(set_from), starts,
-	    "earliest, latest, checkpoint, an offset, or -N: the last N [earliest; follow: latest]" },
-	{ "--to", "WHERE", VERB_RANGED, SETTER(set_to), ends,
-	    "end (as it is at the start), never, or an offset [end; follow: never]" },
-	{ "--since", "WHEN", VERB_RANGED, SETTER(set_since), NULL,
-	    "begin at a time: 10m (ago), 14:05, yesterday, ISO 8601 or @SECONDS" },
-	{ "--until", "WHEN", VERB_RANGED, SETTER(set_until), NULL, "stop at a time; follow waits for it" },
-	{ "--from", "OFFSET", VERB_DUMP, SETTER(set_from_offset), NULL, "begin with the record at OFFSET" },
-	{ "-n", "MAX", VERB_RANGED | VERB_DUMP | VERB_BENCH, SETTER(set_count), NULL, "stop after MAX records" },
-	{ "--checkpoint", "FILE", VERB_RANGED, NONEMPTY(checkpoint, "must be a file"), NULL,
-	    "keep the position in FILE; without --from, begin there" },
-	{ "--checkpoint", "FILE", VERB_TAIL, NONEMPTY(checkpoint, "must be a file"), NULL,
-	    "save the position in FILE, but do not start from it" },
-	{ "--checkpoint", "FILE", VERB_TOPICS, REPEATED(add_checkpoint), NULL,
-	    "show position and lag of FILE or a consumer's directory; may be repeated" },
-	{ "--times", NULL, VERB_READERS, FLAG(times), NULL, "show when each record was written, in UTC and to the second" },
-	{ "--times", NULL, VERB_TOPICS, FLAG(times), NULL,
-	    "show the times of the oldest and newest records, and the lag in seconds" },
-	{ "--exec", "COMMAND", VERB_READERS, SETTER(set_exec), NULL,
-	    "give each batch to COMMAND's stdin; it counts as read after exit 0" },
-	{ "--linger", "TIME", VERB_READERS, SETTER(set_read_linger), NULL,
-	    "at the end of a log, gather records for up to TIME, such as 5s [0]" },
-	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, SETTER(set_max_bytes), NULL, "bytes to ask for at a time [1MiB]" },
-	{ "--memory", "SIZE", VERB_READERS, SETTER(set_memory), NULL, "for fetched records of all partitions [64MiB]" },
-	{ "--on-gap", "WHAT", VERB_READERS, SETTER(set_on_gap), gaps,
-	    "fail, earliest or latest: when the wanted offset is gone [fail]" },
-	{ "--framing", "FRAMING", VERB_PRODUCE | VERB_READERS, SETTER(set_framing), framing_names,
-	    "lines, nul, len32, jsonl or none [lines]" },
-	{ "--payload", NULL, VERB_DUMP, FLAG(payload), NULL, "show the payloads too" },
-	{ "--framing", "FRAMING", VERB_DUMP, SETTER(set_dump_framing), framing_names,
-	    "write the payloads and nothing else: lines, nul, len32 or none" },
-	{ "--format", "FORMAT", VERB_OFFLINE, SETTER(set_format), formats,
-	    "record format: crc32c or plain [detected from the log]" },
-	{ "--apply", NULL, VERB_REPAIR, FLAG(apply), NULL, "change the files; without it, only show the plan" },
-	{ "--drop-damaged", NULL, VERB_REPAIR, FLAG(drop_damaged), NULL,
-	    "also turn damaged records into gaps; other offsets stay" },
-	{ "--before", "LIMIT", VERB_TRIM, SETTER(set_before), NULL,
-	    "records before an offset, or a time: 7d (ago), yesterday or @SECONDS" },
-	{ "--all", NULL, VERB_TRIM, FLAG(all), NULL, "all records that exist now" },
-	{ "--apply", NULL, VERB_TRIM, FLAG(apply), NULL, "remove the records; without it, only show what would go" },
-	{ "--checkpoint", "PATH", VERB_SEEK, NONEMPTY(checkpoint, "must be a file"), NULL,
-	    "a consumer's directory, a follower's file or a checkpoint" },
-	{ "--to", "WHERE", VERB_SEEK, TEXT(seek_to), targets, "earliest, end, an offset, or a position such as 0:17,1:250" },
-	{ "--since", "WHEN", VERB_SEEK, SETTER(set_since), NULL,
-	    "only move back, to a time: 10m (ago), 14:05, yesterday or ISO 8601" },
-	{ "--at-most", "POSITION", VERB_SEEK, TEXT(seek_at_most), NULL, "only move back, to the position that restore printed" },
-	{ "--apply", NULL, VERB_SEEK, FLAG(apply), NULL, "save the new positions; without it, only show them" },
-	{ "--quick", NULL, VERB_BACKUP, FLAG(quick), NULL, "do not verify what earlier runs have copied" },
-	{ "--keep-damaged", NULL, VERB_BACKUP, FLAG(keep_damaged), NULL,
-	    "also copy a log with damaged records; the exit status stays 6" },
-	{ "--continuous", NULL, VERB_BACKUP, FLAG(continuous), NULL,
-	    "send new records until stopped; DEST may be rclone:REMOTE:PATH" },
-	{ "--state", "DIR", VERB_BACKUP, NONEMPTY(state, "must be a directory"), NULL,
-	    "with --continuous: keep the progress in DIR" },
-	{ "--every", "TIME", VERB_BACKUP, SETTER(set_every), NULL, "with --continuous: the time between rounds [10s]" },
-	{ "--keep", "TIME", VERB_BACKUP, SETTER(set_keep), NULL,
-	    "with --continuous: how far back a restore can go, at least [7d]" },
-	{ "--exclude", "TOPIC", VERB_BACKUP, REPEATED(add_excluded), NULL, "with --continuous: leave out TOPIC; may be repeated" },
-	{ "--checkpoint", "DIR", VERB_BACKUP, REPEATED(add_checkpoint), NULL,
-	    "with --continuous: copy a consumer's DIR too; may be repeated" },
-	{ "--no-report", NULL, VERB_BACKUP, FLAG(no_report), NULL,
-	    "with --continuous: do not report the backup's age to the broker" },
-	{ "--list", NULL, VERB_RESTORE, FLAG(list), NULL, "show the times that a continuous backup has; takes no DATA_DIR" },
-	{ "--at", "WHEN", VERB_RESTORE, NONEMPTY(at, "must be a time or the name of a piece"), NULL,
-	    "take the last point up to a time: 10m (ago), 14:05 or ISO 8601 [the newest]" },
-	{ "--positions", "DIR", VERB_RESTORE, NONEMPTY(positions, "must be a directory"), NULL,
-	    "put the consumers' directories below DIR, which is new or empty" },
-	{ "--summary", NULL, VERB_CLIENTS, FLAG(summary), NULL,
-	    "one line for each topic and reader's name, the largest lag first" },
-	{ "--watch", NULL, VERB_STATUS, FLAG(watch), NULL, "refresh every 2 seconds, with rates, until interrupted" },
-	{ "--check", NULL, VERB_STATUS, FLAG(check), NULL, "for monitoring: print ok, or print the problem and exit with 3" },
-	{ "--check", NULL, VERB_PING, FLAG(check), NULL, "for monitoring: exit with 3 unless every partition is open" },
-	{ "--strict", NULL, VERB_RELOAD, FLAG(strict), NULL, "also fail if the next start would lack descriptors or a directory" },
-	{ "--all", NULL, VERB_RESTART_WORKER, FLAG(all), NULL, "all workers, one after the other" },
-	{ "-b", "ADDR", VERB_ONLINE, TEXT(address), NULL, "broker: host:port, [v6]:port or unix:/path [127.0.0.1:9092]" },
-	{ "--timeout", "TIME", VERB_ONLINE | VERB_STATUS | VERB_CLIENTS | VERB_BACKUP, SETTER(set_timeout), timeouts,
-	    "give up after TIME without progress; off: keep waiting [30s]" },
-	{ "--timeout", "TIME", VERB_ORDERS, SETTER(set_timeout), timeouts,
-	    "stop waiting after TIME; the broker continues the operation [2min]" },
-	{ "-o", "FORMAT", VERB_ALL, SETTER(set_output), outputs,
-	    "text, json or jsonl; for topics --checkpoint, also prometheus [text]" },
-	{ "--control", "PATH", VERB_CONTROL, NONEMPTY(control, "must be the path of a socket"), NULL,
-	    "the broker's control socket [/run/logbroker/control.sock]" },
-	{ "-h", NULL, VERB_ALL, { .type = OPTION_BUILT_IN }, NULL, "this help" },
-	{ "--version", NULL, VERB_ALL, { .type = OPTION_BUILT_IN }, NULL, "name and version" },
-};
-enum { OPTION_COUNT = sizeof(option_table) / sizeof(option_table[0]) };
-
-static const struct {
-	const char *letter, *word;
-} long_names[] = {
-	{ "-a", "--ack" }, { "-b", "--broker" }, { "-f", "--follow" }, { "-k", "--key" }, { "-o", "--output" }, { "-p", "--partition" },
-};
-
-/* Does `text` begin with this name? *attached becomes the value that is written in the same word, or NULL. */
-static bool
-has_name(const char *text, const char *name, const char **attached)
-{
-	size_t length = strlen(name);
-	bool is_word = name[1] == '-';
-
-	if (strncmp(text, name, length) != 0)
-		return false;
-	if (text[length] != '\0' && is_word && text[length] != '=')
-		return false;
-	*attached = text[length] == '\0' ? NULL : text + length + is_word;
-	return true;
-}
-
-/* Returns the option's own name if it has no other. */
-static const char *
-find_long_name(const struct option *option)
-{
-	for (size_t i = 0; i < sizeof(long_names) / sizeof(long_names[0]); i++)
-		if (strcmp(option->name, long_names[i].letter) == 0)
-			return long_names[i].word;
-	return option->name;
-}
-
-static bool
-is_option(const struct option *option, const char *text, const char **attached)
-{
-	return has_name(text, find_long_name(option), attached) || has_name(text, option->name, attached);
-}
-
-/* That of the verb (NULL: any), or another verb's of that name. */
-const struct option *
-options_find(const char *text, const struct verb *verb, const char **attached)
-{
-	const struct option *found = NULL;
-
-	for (size_t i = 0; i < OPTION_COUNT; i++) {
-		const struct option *option = &option_table[i];
-		bool fits = verb == NULL || (option->verbs & verb->bit) != 0;
-
-		if ((fits || found == NULL) && is_option(option, text, attached))
-			found = option;
-		if (fits && found == option)
-			break;
-	}
-	return found;
-}
-
-const char *
-options_set(const struct option *option, const char *value, struct options *options)
-{
-	const struct option_target *target = &option->target;
-	void *field = (char *)options + target->field;
-
-	switch (target->type) {
-	case OPTION_BUILT_IN:
-		break;
-	case OPTION_FLAG:
-		*(bool *)field = true;
-		break;
-	case OPTION_TEXT:
-	case OPTION_NONEMPTY:
-		*(const char **)field = value;
-		return target->type == OPTION_NONEMPTY && value[0] == '\0' ? target->problem : NULL;
-	case OPTION_POSITIVE:
-		return read_positive(value, target->max, field) ? NULL : target->problem;
-	case OPTION_SETTER:
-	case OPTION_REPEATED:
-		return target->set(options, value);
-	}
-	return NULL;
-}
-
-/* May it stand ahead of the verb? */
-static bool
-is_for_all(const struct option *option)
-{
-	return (option->verbs & VERB_ONLINE) == VERB_ONLINE || (option->verbs & VERB_CONTROL) == VERB_CONTROL;
-}
 
 const struct verb *
 options_find_verb(const struct verb *verbs, const char *name)
@@ -673,7 +87,7 @@ apply_option(const struct option *option, const char *value, struct options *opt
 static bool
 check_repetition(const struct option *option, const char *value, const char **given)
 {
-	const char *unused, **slot = &given[options_find(option->name, NULL, &unused) - option_table], *earlier = *slot;
+	const char **slot = &given[options_find_first_row(option)], *earlier = *slot;
 
 	*slot = value;
 	if (earlier == NULL || value == NULL || strcmp(earlier, value) == 0 || option->target.type == OPTION_REPEATED)
@@ -695,8 +109,8 @@ report_unknown_option(const char *word, const struct verb *verb, bool fits_other
 
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(bare, "="), bare);
 	for (const struct option *option = options_next(verb, NULL); option != NULL; option = options_next(verb, option))
-		if (find_long_name(option)[1] == '-')
-			best = spelling_suggest(name, find_long_name(option) + 2, best);
+		if (options_find_long_name(option)[1] == '-')
+			best = spelling_suggest(name, options_find_long_name(option) + 2, best);
 	if (verb == NULL && fits_other_verb)
 		snprintf(advice, sizeof(advice), " before the verb; put it after the verb");
 	else if (best != NULL)
@@ -716,7 +130,7 @@ read_option(char **argv, int argc, int *i, const struct verb *verb, struct optio
 	if (strcmp(argv[*i], "--version") == 0)
 		return OPTIONS_VERSION;
 	if (option == NULL || (verb != NULL && (option->verbs & verb->bit) == 0) ||
-	    (verb == NULL && !is_for_all(option))) {
+	    (verb == NULL && !options_is_for_all(option))) {
 		report_unknown_option(argv[*i], verb, option != NULL);
 		return OPTIONS_WRONG;
 	}
@@ -806,7 +220,7 @@ complete(const struct verb *verb, struct options *options)
 	if (options->timeout_ms == 0)
 		options->timeout_ms = (verb->bit & VERB_ORDERS) != 0 ? ORDER_TIMEOUT_MS : OPTIONS_TIMEOUT_MS;
 	if (options->batch_records == 0 && verb->bit == VERB_PRODUCE)
-		options->batch_records = BATCH_RECORDS_MAX;
+		options->batch_records = OPTIONS_BATCH_RECORDS_MAX;
 	if (options->every_ms == 0)
 		options->every_ms = EVERY_MS;
 	if (options->keep_ms == 0)
@@ -823,123 +237,6 @@ complete(const struct verb *verb, struct options *options)
 		options->output = OPTIONS_OUTPUT_JSONL;
 }
 
-static const char *
-find_expect_contradiction(const struct options *options)
-{
-	if (options->partition < 0 || options->key != NULL || options->key_delimiter != NULL)
-		return "--expect needs one partition by number: TOPIC/N or -p N, and no key";
-	if (options->ack == LB_ACK_NONE)
-		return "--expect needs an answer from the broker; use -a written or -a forced";
-	if (options->retry || options->wait_for_space)
-		return "--expect never resends; leave out --retry and --wait-for-space, and read the log after a lost answer";
-	if (options->batch_records != 0 || options->linger_ms >= 0 || options->skip_bad_records)
-		return "--expect sends the whole input as one request; leave out --batch-records, --linger and --on-bad-record skip";
-	return NULL;
-}
-
-static const char *
-find_backup_contradiction(const struct options *options)
-{
-	bool has_times = options->every_ms != 0 || options->keep_ms != 0;
-	bool has_names = options->state != NULL || options->excluded_count > 0 || options->checkpoint_count > 0;
-
-	if (!options->continuous)
-		return has_times || has_names || options->no_report ?
-		    "--state, --every, --keep, --exclude, --checkpoint and --no-report need --continuous" : NULL;
-	if (options->state == NULL)
-		return "--continuous needs --state DIR, a directory on this machine for its progress";
-	if (options->quick || options->keep_damaged || options->output != OPTIONS_OUTPUT_TEXT)
-		return "--quick, --keep-damaged and -o do not apply to --continuous; leave them out";
-	return NULL;
-}
-
-static const char *
-find_seek_contradiction(const struct options *options)
-{
-	if (options->checkpoint == NULL)
-		return "seek needs --checkpoint PATH: a consumer's directory, a follower's file or a checkpoint";
-	if ((options->seek_to != NULL) + (options->since_ms >= 0) + (options->seek_at_most != NULL) != 1)
-		return "seek needs exactly one of --to, --since and --at-most";
-	if (options->since_ms > options->now_ms + 1000)		/* --times rounds up */
-		return "--since is in the future; 10m means ten minutes ago, and 14:05 means today";
-	return NULL;
-}
-
-/* What is said of two options, or of one and the verb; NULL: nothing is wrong. */
-static const char *
-find_contradiction(const struct verb *verb, const struct options *options)
-{
-	int placements = (options->partition >= 0) + (options->key != NULL) + (options->key_delimiter != NULL);
-	bool offline = (verb->bit & (VERB_OFFLINE | VERB_RESTORE)) != 0, reader = (verb->bit & VERB_READERS) != 0;
-	bool text = options->output == OPTIONS_OUTPUT_TEXT;
-
-	if (options->output == OPTIONS_OUTPUT_PROMETHEUS && options->checkpoint_count == 0)
-		return "-o prometheus is for topics --checkpoint FILE only; the broker serves its own metrics at /metrics";
-	if (options->expected_offset >= 0 && find_expect_contradiction(options) != NULL)
-		return find_expect_contradiction(options);
-	if (verb->bit == VERB_BACKUP && find_backup_contradiction(options) != NULL)
-		return find_backup_contradiction(options);
-	if (verb->bit == VERB_SEEK && find_seek_contradiction(options) != NULL)
-		return find_seek_contradiction(options);
-	if (options->list && (options->operand_count != 1 || options->at != NULL || options->positions != NULL))
-		return "--list takes only DEST, and no DATA_DIR, --at or --positions";
-	if (placements > 1)
-		return "only one of -p, -k and --key-delim can choose the partition";
-	if (options->offsets && options->ack == LB_ACK_NONE)
-		return "--offsets needs answers from the broker; use -a written or -a forced";
-	if (options->wait_for_space && !options->retry)
-		return "--wait-for-space needs --retry: after a failed flush, a refused record may be in the log";
-	if (options->wait_for_space && options->ack == LB_ACK_NONE)
-		return "--wait-for-space needs answers from the broker; use -a written or -a forced";
-	if (options->linger_ms >= (options->timeout_ms != 0 ? options->timeout_ms : OPTIONS_TIMEOUT_MS))
-		return "--linger must be less than --timeout";
-	if (verb->bit == VERB_PRODUCE && !text && !options->offsets)
-		return "with produce, -o needs --offsets; to read JSON records, use --framing jsonl";
-	if (offline && (options->address != NULL || options->timeout_ms != 0))
-		return "-b and --timeout do not apply to a verb that reads files";
-	if (options->control != NULL && (verb->bit & VERB_CONTROL) == 0)
-		return "--control is for backup, clients, status, restart-worker, reload and trim only";
-	if ((verb->bit & VERB_CONTROL) != 0 && options->address != NULL)
-		return "this verb talks to the broker's control socket: --control PATH instead of -b";
-	if (options->watch && options->check)
-		return "--watch and --check cannot be combined; choose one";
-	if (verb->bit == VERB_RESTART_WORKER && options->all == (options->operand_count > 0))
-		return "restart-worker needs the number of one worker, or --all";
-	if (verb->bit == VERB_TRIM && options->all == (options->before_offset >= 0 || options->before_ms >= 0))
-		return "trim needs either --before OFFSET, --before TIME or --all";
-	if (offline && options->framed && (options->payload || !text))
-		return "--framing writes only payloads; leave out --payload and -o";
-	if (reader && options->framed && !text && options->framing != FRAMING_JSONL)
-		return "-o json and -o jsonl write records as JSON; leave out --framing";
-	if (reader && options->framing == FRAMING_JSONL && options->output == OPTIONS_OUTPUT_JSON)
-		return "--framing jsonl and -o json cannot be combined; choose one";
-	if (reader && options->times && (options->framing == FRAMING_LEN32 || options->framing == FRAMING_NONE))
-		return "--framing len32 and none have no place for --times; use lines, nul or jsonl";
-	if (options->since_ms >= 0 && options->from_given && options->from != OPTIONS_FROM_CHECKPOINT)
-		return "--since and --from cannot be combined; choose one";
-	if (options->until_ms >= 0 && options->until_ms < options->since_ms)
-		return "--until is before --since; 10m means ten minutes ago, and 14:05 means today";
-	if (options->from == OPTIONS_FROM_CHECKPOINT && options->checkpoint == NULL)
-		return "--from checkpoint needs --checkpoint FILE";
-	return NULL;
-}
-
-static enum options_wish
-check_together(const struct verb *verb, const struct options *options)
-{
-	const char *contradiction = find_contradiction(verb, options);
-	int32_t operands_min = options->list ? 1 : verb->operands_min;
-
-	if (contradiction != NULL)
-		tool_say("%s", contradiction);
-	else if (options->operand_count < operands_min || options->operand_count > verb->operands_max)
-		tool_say("usage: logbroker %s [options]%s%s (see logbroker %s -h)", verb->name,
-		    verb->operands[0] != '\0' ? " " : "", verb->operands, verb->name);
-	else
-		return OPTIONS_RUN;
-	return OPTIONS_WRONG;
-}
-
 /* Turns TOPIC/N into TOPIC and -p N, for produce, bench, trim and seek. Leaves anything else to the check of the topic's name. */
 static enum options_wish
 split_partition(char *topic, struct options *options)
@@ -947,7 +244,7 @@ split_partition(char *topic, struct options *options)
 	char *slash = strchr(topic, '/');
 	int32_t given = options->partition;
 
-	if (slash == NULL || slash == topic || set_partition(options, slash + 1) != NULL)
+	if (slash == NULL || slash == topic || options_set_partition(options, slash + 1) != NULL)
 		return OPTIONS_RUN;
 	if (given >= 0 && given != options->partition) {
 		tool_say("'%s' and -p %d name different partitions; leave out one", topic, given);
@@ -961,7 +258,7 @@ enum options_wish
 options_read(int argc, char **argv, const struct verb *verbs, const struct verb **verb, struct options *options)
 {
 	enum options_wish wish = OPTIONS_RUN;
-	const char *given[OPTION_COUNT] = { NULL };
+	const char *given[OPTIONS_ROWS_MAX] = { NULL };
 	bool only_operands = false;
 
 	*verb = NULL;
@@ -993,18 +290,9 @@ options_read(int argc, char **argv, const struct verb *verbs, const struct verb 
 	if (((*verb)->bit & (VERB_PRODUCE | VERB_BENCH | VERB_TRIM | VERB_SEEK)) != 0 && options->operand_count >= (*verb)->operands_min)
 		wish = split_partition(options->operands[(*verb)->operands_min - 1], options);
 	if (wish == OPTIONS_RUN)
-		wish = check_together(*verb, options);
+		wish = options_check_rules(*verb, options);
 	complete(*verb, options);
 	return wish;
-}
-
-const struct option *
-options_next(const struct verb *verb, const struct option *previous)
-{
-	for (const struct option *option = previous == NULL ? option_table : previous + 1; option < option_table + OPTION_COUNT; option++)
-		if (verb == NULL ? is_for_all(option) : (option->verbs & verb->bit) != 0)
-			return option;
-	return NULL;
 }
 
 void

@@ -158,4 +158,9 @@ enum options_wish options_read(int argc, char **argv, const struct verb *verbs, 
 /* The options that `verb` (NULL: every verb) knows, a line each, on standard output. */
 void options_print(const struct verb *verb);
 
+const struct verb *options_find_verb(const struct verb *verbs, const char *name);
+
+/* Without -b, takes the address from the environment or the default. */
+void options_choose_address(struct options *options);
+
 #endif

@@ -1,8 +1,10 @@
-/* The table of options.c, for shell completion. */
+/* The options of `logbroker`: their names, help texts and values. options.c and the shell completion read this table. */
 #ifndef CLIENT_OPTIONS_TABLE_H
 #define CLIENT_OPTIONS_TABLE_H
 
 #include "client/tool/options.h"
+
+enum { OPTIONS_ROWS_MAX = 128, OPTIONS_BATCH_RECORDS_MAX = 1000000 };
 
 enum option_type {
 	OPTION_BUILT_IN,	/* options_read handles it */
@@ -39,12 +41,19 @@ const struct option *options_next(const struct verb *verb, const struct option *
 /* Finds the option in `text`, preferably one of `verb`. *attached becomes the value in the same word, or NULL. */
 const struct option *options_find(const char *text, const struct verb *verb, const char **attached);
 
+/* Returns "--broker" for -b, or the option's own name if it has no other. */
+const char *options_find_long_name(const struct option *option);
+
+/* Returns the index of the first row with this option's name. It is below OPTIONS_ROWS_MAX. */
+size_t options_find_first_row(const struct option *option);
+
+/* Returns true if the option is allowed before the verb. */
+bool options_is_for_all(const struct option *option);
+
 /* Stores the value, which is NULL for a flag. Returns NULL, or what is wrong with the value. */
 const char *options_set(const struct option *option, const char *value, struct options *options);
 
-const struct verb *options_find_verb(const struct verb *verbs, const char *name);
-
-/* Without -b, takes the address from the environment or the default. */
-void options_choose_address(struct options *options);
+/* Like options_set for -p N. */
+const char *options_set_partition(struct options *options, const char *value);
 
 #endif
