@@ -17,7 +17,7 @@
 #include "common/topics.h"
 
 enum {
-	GATEWAY_VERSION = 4,
+	GATEWAY_VERSION = 5,
 	GATEWAY_CHANNEL_FD = 3,
 	GATEWAY_BOARD_FD = 4,
 	GATEWAY_ROSTER_FD = 5,
@@ -46,6 +46,7 @@ struct gateway_rules {
 	int64_t max_connections, max_frame_bytes, request_timeout_ms, drain_timeout_ms;	/* of [broker] */
 	char allow_origin[GATEWAY_TEXT_BYTES], allow_host[GATEWAY_TEXT_BYTES];	/* separated by commas or blanks; "" for none */
 	char ignore_parameters[GATEWAY_TEXT_BYTES];				/* likewise */
+	int32_t always_check_host;
 	int32_t topic_count;
 	struct gateway_topic topics[];	/* sorted by name in byte order */
 };

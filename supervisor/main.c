@@ -448,7 +448,9 @@ on_library_line(int severity, const char *text)
 static int
 serve_pages(struct broker *broker, struct endpoints *endpoints, const struct http_call *calls)
 {
-	const struct http_offer offer = { live_pages, status_pages(), &broker->status, calls, broker->calls };
+	/* Only the control socket has calls. No browser reaches it, so its Host is not checked. */
+	const struct http_offer offer = { live_pages, status_pages(), &broker->status, calls, broker->calls,
+		calls == NULL ? broker->status.settings : NULL };
 
 	for (int i = 0; i < endpoints->count; i++) {
 		struct http *server = NULL;

@@ -6,10 +6,10 @@
 #include <sys/socket.h>
 #include <time.h>
 
-#include "client/gateway/guard.h"
 #include "client/gateway/query.h"
 #include "client/gateway/site.h"
 #include "client/shared/text.h"
+#include "common/config/guard.h"
 
 enum { LOG_INTERVAL_MS = 10000, LOG_PATH_BYTES = 300, DIGITS_MAX = 20 };
 

@@ -10,9 +10,9 @@
 #include <sys/param.h>
 #include <zlib.h>
 
-#include "client/gateway/guard.h"
 #include "client/gateway/site.h"
 #include "client/shared/text.h"
+#include "common/config/guard.h"
 #include "common/signature.h"
 
 #define SIZE_ADVICE "; send smaller records; no setting allows more than 8 MiB, and below that see "

@@ -7,10 +7,10 @@
 #include "client/gateway/answer.h"
 #include "client/gateway/append.h"
 #include "client/gateway/catalog.h"
-#include "client/gateway/guard.h"
 #include "client/gateway/read.h"
 #include "client/gateway/site.h"
 #include "client/gateway/spread.h"
+#include "common/config/guard.h"
 #include "common/number.h"
 
 #define REFUSE(...) (exchange_fail(exchange, __VA_ARGS__), false)
@@ -50,7 +50,11 @@ check_browser(struct exchange *exchange)
 	if (origin != NULL && !guard_allows_origin(site.rules->allow_origin, origin))
 		return REFUSE(403, "pages from '%.100s' are refused; %s to allow_origin in broker.ini", origin,
 		    strcmp(origin, "null") == 0 ? "serve the page over HTTP, and add its origin" : "add that");
-	if (host != NULL && exchange->client->on_loopback && !guard_allows_host(site.rules->allow_host, host))
+	if (host == NULL || guard_allows_host(site.rules->allow_host, host, site.rules->always_check_host))
+		return true;
+	if (site.rules->always_check_host)
+		return REFUSE(403, GUARD_HOST_REFUSAL, host);
+	if (exchange->client->on_loopback)
 		return REFUSE(403, "Host '%.100s' is refused; use localhost, or add the name to allow_host in broker.ini", host);
 	return true;
 }

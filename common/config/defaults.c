@@ -73,6 +73,8 @@ static const struct key keys[] = {
 	[KEY_GATEWAY_LISTEN] = { "listen", "off", { VALUE_ADDRESSES, 0, 0, "off" }, CHANGES_WITH_SERVICE, IN_GATEWAY, 0, 0 },
 	[KEY_ALLOW_ORIGIN] = { "allow_origin", "none", { VALUE_ORIGINS, 0, 0, "none" }, CHANGES_AT_ONCE, GATEWAY(allow_origin) },
 	[KEY_ALLOW_HOST] = { "allow_host", "none", { VALUE_HOSTS, 0, 0, "none" }, CHANGES_AT_ONCE, GATEWAY(allow_host) },
+	[KEY_CHECK_HOST] = { "check_host", "loopback", { VALUE_CHOICE, 0, 0, "loopback|always" }, CHANGES_AT_ONCE,
+	    GATEWAY(always_check_host) },
 	[KEY_IGNORE_PARAMETERS] = { "ignore_parameters", "none", { VALUE_PARAMETERS, 0, 0, "none" }, CHANGES_AT_ONCE,
 	    GATEWAY(ignore_parameters) },
 	[KEY_GATEWAY_BUFFER_BYTES] = { "buffer_bytes", "256MiB", { VALUE_SIZE, 64 * MIB, TIB, NULL }, CHANGES_AT_ONCE,

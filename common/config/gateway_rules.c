@@ -21,6 +21,7 @@ gateway_rules_build(const struct settings *settings)
 	memcpy(rules->allow_origin, settings->allow_origin, GATEWAY_TEXT_BYTES);
 	memcpy(rules->allow_host, settings->allow_host, GATEWAY_TEXT_BYTES);
 	memcpy(rules->ignore_parameters, settings->ignore_parameters, GATEWAY_TEXT_BYTES);
+	rules->always_check_host = settings->always_check_host;
 	rules->topic_count = settings->topic_count;
 	for (int32_t i = 0; i < settings->topic_count; i++) {
 		const struct settings_topic *topic = &settings->topics[i];

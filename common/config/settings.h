@@ -72,6 +72,7 @@ struct settings {
 	int64_t gateway_buffer_bytes;
 	char allow_origin[GATEWAY_TEXT_BYTES], allow_host[GATEWAY_TEXT_BYTES];	/* as written; "" = none */
 	char ignore_parameters[GATEWAY_TEXT_BYTES];				/* likewise */
+	int32_t always_check_host;	/* 1: check_host = always */
 	struct settings_topic *topics;	/* sorted by name in byte order */
 	int32_t topic_count;
 	char *warnings;			/* warnings of the sources and of capacity.h, as of the last reload; may be NULL */

@@ -22,11 +22,13 @@
 #include <sys/socket.h>
 
 #include "common/clock.h"
+#include "common/config/guard.h"
+#include "common/config/settings.h"
 #include "common/log.h"
 #include "common/number.h"
 #include "supervisor/status/spare.h"
 
-enum { NUMBER_DIGITS = 9 };
+enum { NUMBER_DIGITS = 9, STATUS_FORBIDDEN = 403 };
 
 /* A call that is not answered yet. evhttp's request stays ours until then, whether its connection lives or not. */
 struct http_request {
@@ -363,6 +365,22 @@ begin_call(struct http *http, struct evhttp_request *request, const struct http_
 	send_text(request, HTTP_SERVUNAVAIL, "too many requests");	/* cannot be: see on_new_client */
 }
 
+/* Returns false after it has answered. */
+static bool
+check_host(const struct settings *settings, struct evhttp_request *request)
+{
+	const char *host = evhttp_request_get_host(request);
+	char text[2 * sizeof(GUARD_HOST_REFUSAL)];
+
+	if (settings == NULL || !settings->always_check_host)
+		return true;
+	if (host == NULL || guard_allows_host(settings->allow_host, host, true))
+		return true;
+	snprintf(text, sizeof(text), GUARD_HOST_REFUSAL, host);
+	send_text(request, STATUS_FORBIDDEN, text);
+	return false;
+}
+
 static void
 on_request(struct evhttp_request *request, void *context)
 {
@@ -376,6 +394,8 @@ on_request(struct evhttp_request *request, void *context)
 	const struct http_call *call = page == NULL ? find_call(http, path, &number) : NULL;
 
 	evhttp_request_set_on_complete_cb(request, on_complete, http);
+	if (!check_host(http->offer.settings, request))
+		return;
 	if (page == NULL && call == NULL && (reading || http->offer.calls != NULL))
 		send_text(request, HTTP_NOTFOUND, "no such page");
 	else if (call != NULL && command == (call->post ? EVHTTP_REQ_POST : EVHTTP_REQ_GET))

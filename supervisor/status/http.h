@@ -15,6 +15,7 @@ struct evbuffer;
 struct event_base;
 struct http;
 struct http_request;
+struct settings;
 
 enum {
 	HTTP_CLIENTS_MAX = 16,		/* more wait in the kernel's queue */
@@ -53,6 +54,7 @@ struct http_offer {
 	void *pages_context;
 	const struct http_call *calls;	/* NULL: none; then nothing but GET and HEAD is taken */
 	void *calls_context;
+	const struct settings *settings;	/* for check_host and allow_host; NULL: any Host is accepted */
 };
 
 /* Takes over the listening descriptor. Returns NULL with errno: then the descriptor is still the caller's. */

@@ -7,12 +7,12 @@
 #include <sys/param.h>
 
 #include "client/gateway/body.h"
-#include "client/gateway/guard.h"
 #include "client/gateway/http.h"
 #include "client/gateway/keys.h"
 #include "client/gateway/render.h"
 #include "client/gateway/site.h"
 #include "client/shared/text.h"
+#include "common/config/guard.h"
 #include "tests/fuzz/fuzz_target.h"
 
 enum { FORM_COUNT = QUERY_JSON + 1, LARGEST_BYTES = 1000, PARTITIONS = 5 };
@@ -77,7 +77,7 @@ note_head(const struct http *http, struct output *notes)
 	/* The gateway copies the origin into its answer. */
 	require(origin == NULL || (strpbrk(origin, "\r\n") == NULL && !guard_allows_origin("", origin)));
 	output_print(notes, "%s %s %s %d %d|", head->method, head->target, origin != NULL ? origin : "",
-	    host != NULL && guard_allows_host("a, b", host), query_form_of_type(http_header(http, "Content-Type")));
+	    host != NULL && guard_allows_host("a, b", host, true), query_form_of_type(http_header(http, "Content-Type")));
 }
 
 /* Returns the complete requests. */

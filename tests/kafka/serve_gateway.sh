@@ -211,6 +211,10 @@ a_reload_changes_the_rules_of_both_and_nothing_else() {
 	configure 'mistake'
 	reload
 	answers 403 /topics/t/0 -d one
+	answers 403 /topics -H 'Host: 192.0.2.1'
+	configure 'check_host = always'
+	reload
+	await answers 200 /topics -H 'Host: 192.0.2.1'
 	configure
 	reload
 	await answers 204 /topics/t/0 -d one

@@ -245,6 +245,7 @@ static const struct key_row rows[] = {
 	    "", "" },
 	{ "gateway", "allow_host", "none", "none, or host names such as logs.example.org", "a", "a.example, 10.0.0.1 [fd00::1]",
 	    "", "", "", "", "" },
+	{ "gateway", "check_host", "loopback", "loopback|always", "loopback", "always", "", "", WORD, "", "" },
 	{ "gateway", "ignore_parameters", "none", "none, or names of URL parameters such as token and _", "_", "token, api-key a[]",
 	    "", "", "", "", "" },
 	{ "gateway", "buffer_bytes", "256MiB", "a size from 64MiB to 1TiB in B KiB MiB GiB TiB kB MB GB TB", "64MiB", "1TiB",

@@ -115,6 +115,7 @@ setup_reload_rules(const struct kafka_options *options, struct topics *topics)
 	}
 	memcpy(setup.allow_origin, next.allow_origin, sizeof(setup.allow_origin));
 	memcpy(setup.allow_host, next.allow_host, sizeof(setup.allow_host));
+	setup.always_check_host = next.always_check_host;
 	settings_free(&next);
 	log_info("reloaded the access rules of %s; other changes need a restart", options->config);
 }

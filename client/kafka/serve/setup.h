@@ -11,7 +11,7 @@ extern struct settings setup;
 /* Keeps only the topics that the command line names, if it names any. Logs and returns -1 on failure. */
 int setup_read(const struct kafka_options *options);
 
-/* Reads broker.ini again and applies its access rules to `topics` and `setup`, with allow_origin and allow_host. Logs. */
+/* Reads broker.ini again and applies its access rules to `topics` and `setup`, with those for Origin and Host. Logs. */
 void setup_reload_rules(const struct kafka_options *options, struct topics *topics);
 
 /* Returns the configuration for a consumer handle. `defaults` may be NULL. */

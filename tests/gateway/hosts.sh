@@ -1,0 +1,78 @@
+#!/bin/bash
+# check_host on the gateway and on the HTTP listener. Nothing connects to the names here; they are only values of Host.
+#
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+# shellcheck source=tests/kit/shell.sh
+. "$(dirname "$0")/../kit/shell.sh"
+
+# To the gateway, a Unix socket is like a container's address: it is not loopback.
+topics=$'t = 1\n[gateway]\nlisten = 127.0.0.1:0 unix:gateway.sock\nallow_host = broker'
+supervisor=supervisor_with_pages
+
+supervisor_with_pages() {
+	sed -i -e 's/^http = off/http = 127.0.0.1:0/' -e "s|unix:gateway|unix:$PWD/gateway|" broker.ini
+	exec logsupervisor "$@"
+}
+
+# ask HOST CURL_ARGUMENT...: prints the status, and appends the answer to answers.err. An empty HOST omits the header.
+ask() {
+	curl -sSm 120 --noproxy '*' -o answer -w '%{http_code}' -H "Host:$1" "${@:2}" && cat answer >>answers.err
+}
+
+# answers HOST STATUSES: those of the gateway on loopback, the gateway on another address, and the HTTP listener.
+answers() {
+	local gateway http found
+	await grep -q '^gateway:' broker.err
+	gateway=$(grep -oP '^gateway: address=\K[0-9.:]+' broker.err)
+	http=$(grep -oP ' http=\K\S+' broker.err)
+	: >answers.err
+	found="$(ask "$1" "$gateway/topics") $(ask "$1" --unix-socket gateway.sock localhost/topics) $(ask "$1" "$http/status")"
+	[ "$found" = "$2" ]
+}
+
+by_default_only_the_gateway_on_loopback_checks() {
+	start_broker
+	answers other.test '403 200 200'
+	answers 192.0.2.1 '403 200 200'
+	logsupervisor -T -f broker.ini | grep -q '^check_host = loopback'
+	stop_broker
+}
+
+always_accepts_only_addresses_and_listed_names() {
+	local host
+	topics+=$'\ncheck_host = always'
+	start_broker
+	for host in localhost:9094 127.0.0.1 192.0.2.1:80 '[::1]' '[2001:db8::1]:9094' broker BROKER:9094 ''; do
+		answers "$host" '200 200 200'
+	done
+	for host in other.test:9094 broker.other.test 192.0.2.1.other.test '[other.test]' '[::1' "$(printf %0300d 0)"; do
+		answers "$host" '403 403 403'
+		[ "$(grep -c 'is refused, because check_host = always; .* allow_host in broker.ini' answers.err)" -eq 3 ]
+	done
+	[ "$(ask other.test --unix-socket "$LOGBROKER_CONTROL" localhost/status)" = 200 ]
+	logsupervisor -T -f broker.ini | grep -q '^check_host = always'
+	stop_broker
+}
+
+a_reload_applies_both_keys() {
+	start_broker
+	sed -i '/^allow_host/a check_host = always' broker.ini
+	logbroker reload >reload.err
+	grep -qF '[gateway] check_host: loopback -> always (applied)' reload.err
+	await answers other.test '403 403 403'
+	sed -i 's/^allow_host.*/allow_host = other.test/' broker.ini
+	logbroker reload >reload.err
+	await answers broker '403 403 403'
+	answers other.test '200 200 200'
+	sed -i /^check_host/d broker.ini
+	logbroker reload >reload.err
+	await answers broker '403 200 200'
+	stop_broker
+}
+
+echo "Running suite(s): hosts"
+check by_default_only_the_gateway_on_loopback_checks
+check always_accepts_only_addresses_and_listed_names
+check a_reload_applies_both_keys
+finish
