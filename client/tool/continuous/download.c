@@ -20,7 +20,7 @@
 #define RAW_NAME RAW_STEM ".bin"	/* crypt's name for RAW_STEM */
 
 enum { TRANSFERS_MIN = 4, TRANSFERS_FIRST = 8, TRANSFERS_MAX = 32 };
-enum { TRIES = 3, PATIENCE_S = 600, REMINDER_S = 60, PAUSE_MAX_S = 10 };
+enum { TRIES = 3, PATIENCE_S = 600, REMINDER_S = 60, PAUSE_MAX_S = 10, PROBE_S = 10 };
 enum { CRYPT_HEAD_BYTES = 32, CRYPT_BLOCK_BYTES = 65536, CRYPT_TAG_BYTES = 16 };
 
 /* Pieces of one group. */
@@ -68,8 +68,8 @@ count_encrypted_bytes(int64_t bytes)
 }
 
 /*
- * Points the user's crypt remote at the scratch directory. That does not work through an alias or a connection string; then the
- * earlier failure stands.
+ * Points the user's crypt remote at the scratch directory. Returns RCLONE_ABSENT where that does not work: through an alias or a
+ * connection string, or with another suffix.
  */
 static enum rclone_outcome
 decrypt_locally(const struct batch *b, const struct label *piece)
@@ -78,14 +78,24 @@ decrypt_locally(const struct batch *b, const struct label *piece)
 	const char *name = b->remote->rclone;
 	int length = (int)strcspn(name, ":,");
 	char from[PATH_MAX];
-	enum rclone_outcome outcome;
 
 	if (length == 0 || name[length] != ':')
-		return RCLONE_GARBLED;
+		return RCLONE_ABSENT;
 	snprintf(from, sizeof(from), "%.*s:" RAW_STEM, length, name);
-	outcome = rclone_run((const char *[]){ "copyto", "--crypt-remote", remote_join_local_path(b->scratch, "").text,
+	return rclone_run((const char *[]){ "copyto", "--crypt-remote", remote_join_local_path(b->scratch, "").text,
 		"--crypt-filename-encryption=off", "--", from, to.text, NULL }, NULL, NULL);
-	return outcome == RCLONE_ABSENT ? RCLONE_GARBLED : outcome;
+}
+
+/* The link has just carried the stored bytes, so only a piece that now fails each time counts as garbled. */
+static enum rclone_outcome
+decrypt_remotely(const struct batch *b, const struct label *piece, const char *from)
+{
+	const struct remote_path to = remote_join_local_path(b->scratch, label_format(piece).text);
+	enum rclone_outcome outcome = RCLONE_GARBLED;
+
+	for (int i = 0; outcome == RCLONE_GARBLED && i < TRIES; i++)
+		outcome = rclone_run((const char *[]){ "copyto", "--", from, to.text, NULL }, NULL, NULL);
+	return outcome;
 }
 
 /*
@@ -111,7 +121,8 @@ fetch_undecrypted(const struct batch *b, const struct label *piece)
 		return renameat(fd, RAW_NAME, fd, name.text) == 0 && has_arrived(b, piece) ? RCLONE_DONE : RCLONE_FAILED;
 	if (!has_bytes(b->scratch, RAW_NAME, count_encrypted_bytes(piece->bytes)))
 		return RCLONE_FAILED;
-	return decrypt_locally(b, piece);
+	outcome = decrypt_locally(b, piece);
+	return outcome == RCLONE_ABSENT ? decrypt_remotely(b, piece, from.text) : outcome;
 }
 
 /* ---- the restore ---- */
@@ -275,10 +286,12 @@ enum download_access
 download_probe(const struct remote *remote, const struct label *folder, const struct label *piece, const struct folder *parent)
 {
 	const struct remote_path path = remote_join_path(remote, label_format_group(folder, piece).text, label_format(piece).text);
+	int64_t end_ns = clock_now_ns() + (int64_t)PROBE_S * CLOCK_NS_PER_S;
 
 	if (remote->rclone == NULL)
 		return DOWNLOAD_READABLE;
-	for (int i = 0; i < TRIES; i++) {
+	/* A silent server holds each try for a minute, which a stop cannot afford three times. */
+	for (int i = 0; i < TRIES && (i == 0 || !tool_stopped() || clock_now_ns() < end_ns); i++) {
 		enum rclone_outcome outcome = read_first_byte(path.text);
 
 		if (outcome == RCLONE_GARBLED)
