@@ -81,7 +81,7 @@ a_removed_topic_expires_with_its_folders() {
 }
 
 a_backup_is_up_to_date_only_without_a_removed_partition() {
-	topics=$'t = 1\nu = 3' start_broker
+	topics=$'t = 1\nu = 3\nv = 1' start_broker	# the removal of v must not hide that of u-2
 	put 1 5
 	back_up
 	stop_broker
@@ -224,17 +224,17 @@ a_folder_continues_after_a_thousand_pieces() {
 	said "works is $(time_of dest/*/000000/000000998-*)"
 }
 
-# Piece 999 is no longer recent, so only the daily audit lists it.
+# old_pieces_are_compared_daily_and_recent_ones_often LOST LAST [daily]
 old_pieces_are_compared_daily_and_recent_ones_often() {
 	mkdir job
 	start_broker
 	put_noise 1000000	# keeps the daily turn away
 	start_writer --every 10ms --checkpoint job
-	await_piece 1101
+	await_piece "$2"
 	audit_recent_pieces
 	rm dest/*/*/00000"$1"-*
 	audit_recent_pieces
-	if [ "$1" = 0999 ]; then
+	if [ "${3:-}" = daily ]; then
 		folders_are 1
 		pass $((23 * hour))
 	fi
@@ -255,6 +255,7 @@ check a_closed_partition_holds_points_back_for_a_minute
 check a_missed_flush_holds_the_positions_back
 check a_repair_begins_a_folder_and_the_old_one_never_expires
 check a_folder_continues_after_a_thousand_pieces
-check old_pieces_are_compared_daily_and_recent_ones_often 0999
-check old_pieces_are_compared_daily_and_recent_ones_often 1000
+check old_pieces_are_compared_daily_and_recent_ones_often 0999 1101 daily
+check old_pieces_are_compared_daily_and_recent_ones_often 0999 1002
+check old_pieces_are_compared_daily_and_recent_ones_often 1000 1101
 finish

@@ -280,6 +280,22 @@ a_lost_piece_in_the_new_folder_saves_the_old_one() {
 	restores 1 15 --at "$(awk '$4 == "complete" { last = $2 } END { print last }' out)"
 }
 
+a_new_folder_with_a_lost_piece_gets_no_point() {
+	start_with_a_copy
+	start_writer
+	flip "$first_segment" 250
+	pass $((7 * day))
+	logs 'new folder waits'
+	rm "$(pieces 2 | sed -n 1p)"
+	flip "$first_segment" 250
+	pass $minute
+	await_rounds
+	has_status 1 has_point 2
+	await_folder 3
+	stop_writer
+	restores 1 15
+}
+
 a_clock_that_jumps_a_year_deletes_and_hides_nothing() {
 	local years last=15
 	shift_clock 0
@@ -346,6 +362,7 @@ check a_loss_that_the_last_round_cannot_mend_gives_status_7
 check a_lost_last_piece_begins_a_new_folder rm
 check a_lost_last_piece_begins_a_new_folder truncate -s -1
 check a_lost_piece_in_the_new_folder_saves_the_old_one
+check a_new_folder_with_a_lost_piece_gets_no_point
 check a_clock_that_jumps_a_year_deletes_and_hides_nothing
 check_if can_obey_modes 'cannot drop the rights of root' a_refused_delete_warns_and_is_retried_daily \
     a_stored_point_of_a_broken_new_folder_is_replaced_before_the_stop
