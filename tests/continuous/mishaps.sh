@@ -246,6 +246,7 @@ a_stored_point_of_a_broken_new_folder_is_replaced_before_the_stop() {
 	cp state/*.point dest/000002-*/000000
 	restore 6
 	start_writer --every 1h
+	has_status 1 grep 'up to date, in the folder 000001' writer.err
 	restores 1 15
 	stop_writer
 }
