@@ -102,7 +102,7 @@ struct options {
 	/* restore; NULL: not given */
 	const char *at;			/* a time or the name of a piece; the verb checks it */
 	const char *positions;
-	bool list;
+	bool list, guard;
 
 	/* clients, status, ping, restart-worker */
 	bool summary;

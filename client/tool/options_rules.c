@@ -35,6 +35,18 @@ find_backup_contradiction(const struct options *options)
 }
 
 static const char *
+find_restore_contradiction(const struct options *options)
+{
+	bool chooses = options->at != NULL || options->positions != NULL || options->checkpoint_count > 0;
+
+	if (options->guard && (chooses || options->list || options->output != OPTIONS_OUTPUT_TEXT))
+		return "--guard restores nothing; leave out --at, --checkpoint, --list, --positions and -o";
+	if (options->list && (options->operand_count != 1 || chooses))
+		return "--list takes only DEST, and no DATA_DIR, --at, --checkpoint or --positions";
+	return NULL;
+}
+
+static const char *
 find_seek_contradiction(const struct options *options)
 {
 	if (options->checkpoint == NULL)
@@ -54,7 +66,7 @@ find_contradiction(const struct verb *verb, const struct options *options)
 	bool offline = (verb->bit & (VERB_OFFLINE | VERB_RESTORE)) != 0, reader = (verb->bit & VERB_READERS) != 0;
 	bool text = options->output == OPTIONS_OUTPUT_TEXT;
 
-	if (options->output == OPTIONS_OUTPUT_PROMETHEUS && options->checkpoint_count == 0)
+	if (options->output == OPTIONS_OUTPUT_PROMETHEUS && (options->checkpoint_count == 0 || verb->bit == VERB_RESTORE))
 		return "-o prometheus is for topics --checkpoint FILE only; the broker serves its own metrics at /metrics";
 	if (options->expected_offset >= 0 && find_expect_contradiction(options) != NULL)
 		return find_expect_contradiction(options);
@@ -62,8 +74,8 @@ find_contradiction(const struct verb *verb, const struct options *options)
 		return find_backup_contradiction(options);
 	if (verb->bit == VERB_SEEK && find_seek_contradiction(options) != NULL)
 		return find_seek_contradiction(options);
-	if (options->list && (options->operand_count != 1 || options->at != NULL || options->positions != NULL))
-		return "--list takes only DEST, and no DATA_DIR, --at or --positions";
+	if (verb->bit == VERB_RESTORE && find_restore_contradiction(options) != NULL)
+		return find_restore_contradiction(options);
 	if (placements > 1)
 		return "only one of -p, -k and --key-delim can choose the partition";
 	if (options->offsets && options->ack == LB_ACK_NONE)

@@ -14,6 +14,8 @@ is_continuous(const struct options *options)
 
 	if (options->list || options->at != NULL || options->positions != NULL)
 		return true;
+	if (options->guard || options->checkpoint_count > 0)
+		return true;
 	if (remote_is_single_copy(&local))
 		return false;
 	if (remote_has_host(local.name))

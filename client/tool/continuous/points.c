@@ -179,6 +179,26 @@ points_choose(const struct remote *remote, const struct labels *folders, const s
 	return TOOL_DONE;
 }
 
+int
+points_find_newest(const struct remote *remote, const struct labels *folders, int64_t *time_ms)
+{
+	struct labels pieces = { 0 };
+	int result = TOOL_DONE;
+
+	*time_ms = -1;
+	for (size_t i = folders->count; i > 0 && result == TOOL_DONE && *time_ms == -1; i--) {
+		int64_t gap;
+
+		result = remote_list(remote, &folders->items[i - 1], &pieces);
+		gap = find_gap(&pieces);
+		for (size_t k = 0; k < pieces.count && pieces.items[k].number < gap; k++)
+			if (pieces.items[k].kind == LABEL_POINT)
+				*time_ms = pieces.items[k].time_ms;
+	}
+	free(pieces.items);
+	return result;
+}
+
 /* ---- listing ---- */
 
 struct run {

@@ -135,9 +135,27 @@ extend_path(char *path, const char *more)
 	return 0;
 }
 
+int
+positions_resolve(const char *directory, char path[PATH_MAX])
+{
+	char top[PATH_MAX] = "";
+
+	path[0] = '\0';
+	if (directory[0] != '/' && getcwd(top, sizeof(top)) == NULL)
+		return -1;
+	return extend_path(path, top) == -1 ? -1 : extend_path(path, directory);
+}
+
+/* A mounted volume has a lost+found. */
+bool
+positions_is_ignored(const char *name)
+{
+	return strcmp(name, "lost+found") == 0 || strncmp(name, POSITIONS_ASIDE_PREFIX, strlen(POSITIONS_ASIDE_PREFIX)) == 0;
+}
+
 static int read_directory(struct reading *r, int dir_fd, const char *name, int flags);
 
-/* Sockets, such as the locks of the library for Node.js, are left out. So is the lost+found of a mounted volume. */
+/* Sockets, such as the locks of the library for Node.js, are left out. */
 static int
 read_by_type(struct reading *r, int dir_fd, const char *name)
 {
@@ -147,7 +165,7 @@ read_by_type(struct reading *r, int dir_fd, const char *name)
 		return -1;
 	if (S_ISLNK(st.st_mode))
 		fprintf(r->notices, "%s is a symbolic link, and is not copied\n", r->path);
-	if (S_ISDIR(st.st_mode) && strcmp(name, "lost+found") != 0)
+	if (S_ISDIR(st.st_mode) && !positions_is_ignored(name))
 		return read_directory(r, dir_fd, name, O_NOFOLLOW);
 	return S_ISREG(st.st_mode) ? read_file(r, dir_fd, name) : 0;
 }
@@ -185,10 +203,9 @@ void
 positions_read_tree(struct fileset *set, const char *directory, FILE *lacks, FILE *notices)
 {
 	struct reading r = { .set = set, .notices = notices };
-	char top[PATH_MAX] = "";
+	char top[PATH_MAX];
 
-	if ((directory[0] != '/' && getcwd(top, sizeof(top)) == NULL) || extend_path(r.path, top) == -1 ||
-	    extend_path(r.path, directory) == -1) {
+	if (positions_resolve(directory, r.path) == -1) {
 		fprintf(lacks, "--checkpoint %s: %s\n", directory, tool_explain(errno));
 		return;
 	}
@@ -252,13 +269,13 @@ set_access(int fd, const struct fileset_file *file, struct owner *owner)
 	return fchmod(fd, file->mode & (S_ISDIR(file->mode) ? 03777 : 0777));
 }
 
-/* Creates a file that only we can use. With `owner`, it instead gives that file its owner and mode. */
+/* Creates a file that only we can use, at `path` below `top`. With `owner`, it instead gives that file its owner and mode. */
 static int
-write_file(const struct folder *top, const struct fileset_file *file, struct owner *owner)
+write_file(const struct folder *top, const char *path, const struct fileset_file *file, struct owner *owner)
 {
-	const char *name = strrchr(file->path, '/') + 1;
+	const char *name = strrchr(path, '/') + 1;
 	int flags = owner == NULL ? O_WRONLY | O_CREAT | O_EXCL : O_RDONLY;
-	int fd = open_parent(top, file->path);
+	int fd = open_parent(top, path);
 
 	if (fd == -1)
 		return -1;
@@ -270,17 +287,32 @@ write_file(const struct folder *top, const struct fileset_file *file, struct own
 	return file_close(fd, owner == NULL ? segment_write(fd, file->content, file->size, 0) : set_access(fd, file, owner));
 }
 
-/* A directory gets its owner and mode after its files, because either could take it out of our control. */
-int
-positions_write(const struct fileset *set, const struct folder *top)
+/* Returns the rest of the path, from its slash on, or NULL if the file is not below the directory. */
+static const char *
+strip_prefix(const struct fileset_file *file, const char *prefix)
 {
+	size_t length = strlen(prefix);
+
+	return strncmp(file->path, prefix, length) == 0 && file->path[length] == '/' ? file->path + length : NULL;
+}
+
+/*
+ * A directory gets its owner and mode after its files, because either could take it out of our control. A mounted volume may be
+ * writable for a user who does not own it.
+ */
+int
+positions_write(const struct fileset *set, const struct fileset_file *tree, const struct folder *top)
+{
+	const char *prefix = tree == NULL ? "" : tree->path, *path;
 	struct owner owner = { 0 };
 
 	for (size_t i = 0; i < set->count; i++)
-		if (set->files[i].path[0] == '/' && write_file(top, &set->files[i], NULL) == -1)
-			return folder_fail(top, "write", set->files[i].path + 1);
-	for (size_t i = set->count; i > 0; i--)
-		if (set->files[i - 1].path[0] == '/' && write_file(top, &set->files[i - 1], &owner) == -1)
-			return folder_fail(top, "set the owner or mode of", set->files[i - 1].path + 1);
+		if ((path = strip_prefix(&set->files[i], prefix)) != NULL && write_file(top, path, &set->files[i], NULL) == -1)
+			return folder_fail(top, "write", path + 1);
+	for (size_t i = set->count; i-- > 0;)
+		if ((path = strip_prefix(&set->files[i], prefix)) != NULL && write_file(top, path, &set->files[i], &owner) == -1)
+			return folder_fail(top, "set the owner or mode of", path + 1);
+	if (tree != NULL && set_access(top->fd, tree, &owner) == -1 && geteuid() == 0)
+		return folder_fail(top, "set the owner or mode of", "");
 	return syncfs(top->fd) == 0 ? TOOL_DONE : folder_fail(top, "flush", "");
 }

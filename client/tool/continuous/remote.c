@@ -95,10 +95,17 @@ struct scanning {
 	struct labels *labels;
 };
 
+/* A disk's, and a file server's. */
+static bool
+is_system_name(const char *name)
+{
+	return strcmp(name, "lost+found") == 0 || strcmp(name, ".snapshot") == 0;
+}
+
 static void
 note_other(struct labels *labels, const char *name)
 {
-	if (strcmp(name, "lost+found") == 0 || strcmp(name, ".snapshot") == 0)	/* a disk's, and a file server's */
+	if (is_system_name(name))
 		return;
 	snprintf(labels->other.text, sizeof(labels->other.text), "%s", name);
 	for (char *p = labels->other.text; *p != '\0'; p++)
@@ -243,6 +250,57 @@ remote_list_groups(const struct remote *remote, const struct label *folder, int6
 		result = add_listing(remote, group.text, &s);
 	}
 	sort_labels(labels);
+	return result;
+}
+
+static int
+print_directory(int fd, const char *name, void *output)
+{
+	struct stat st;
+
+	if (fstatat(fd, name, &st, 0) == 0 && S_ISDIR(st.st_mode))
+		return fprintf(output, "%s/\n", name) < 0 ? -1 : 0;
+	return 0;
+}
+
+/* Prints a line for each, as rclone does. */
+static int
+print_directories(const struct remote *remote, FILE *output)
+{
+	enum rclone_outcome outcome;
+	int fd;
+
+	if (remote->rclone != NULL) {
+		outcome = rclone_run((const char *[]){ "lsf", "--dirs-only", "--", remote->rclone, NULL }, NULL, output);
+		if (outcome != RCLONE_ABSENT)
+			return report_outcome(outcome, "list", remote->rclone);
+	} else if ((fd = open(remote->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) != -1 || errno != ENOENT) {
+		if (fd != -1 && file_close(fd, folder_visit(fd, print_directory, output)) == 0 && fseek(output, 0, SEEK_SET) == 0)
+			return TOOL_DONE;
+		tool_say("cannot list %s: %s", remote->name, tool_explain(errno));
+		return TOOL_UNREACHABLE;
+	}
+	tool_say("%s does not exist; check its spelling, mount its disk, or create it", remote->name);
+	return TOOL_USAGE;
+}
+
+int
+remote_visit_directories(const struct remote *remote, int (*visit)(const char *name, void *context), void *context)
+{
+	FILE *output = rclone_open_buffer();
+	char line[PATH_MAX];
+	struct label label;
+	int result;
+
+	if (output == NULL)
+		return report_outcome(RCLONE_NOT_RUN, "list", remote->name);
+	result = print_directories(remote, output);
+	while (result == TOOL_DONE && fgets(line, sizeof(line), output) != NULL) {
+		line[strcspn(line, "/")] = '\0';
+		if (!is_system_name(line) && !label_parse(line, &label))
+			result = visit(line, context);
+	}
+	fclose(output);
 	return result;
 }
 

@@ -36,6 +36,12 @@ int remote_list(const struct remote *remote, const struct label *folder, struct 
 /* The same for the groups that have the pieces `first` to `last`. */
 int remote_list_groups(const struct remote *remote, const struct label *folder, int64_t first, int64_t last, struct labels *labels);
 
+/*
+ * Calls `visit` for each subdirectory that is not a folder, until it fails. `visit` returns an enum tool_exit. TOOL_USAGE: the
+ * directory or bucket itself does not exist.
+ */
+int remote_visit_directories(const struct remote *remote, int (*visit)(const char *name, void *context), void *context);
+
 /* Stores the piece that is in `from` under its name. Idempotent. */
 int remote_put(const struct remote *remote, const struct label *folder, const struct label *piece, const struct folder *from);
 

@@ -10,6 +10,8 @@
 #include "client/tool/backup/inventory.h"
 #include "client/tool/backup/summary.h"
 #include "client/tool/continuous/download.h"
+#include "client/tool/continuous/guard.h"
+#include "client/tool/continuous/placing.h"
 #include "client/tool/continuous/points.h"
 #include "client/tool/continuous/positions.h"
 #include "client/tool/continuous/rebuild.h"
@@ -75,7 +77,7 @@ list_folders(struct restorer *r)
 	if (result != TOOL_DONE || r->folders.count > 0)
 		return result;
 	if (remote_is_single_copy(&r->remote))
-		tool_say("%s is not a continuous backup; leave out --at, --list and --positions", r->remote.name);
+		tool_say("%s is not a continuous backup; leave out --at, --checkpoint, --list and --positions", r->remote.name);
 	else
 		tool_say("%s holds no continuous backup; check the path%s", r->remote.name,
 		    r->remote.rclone != NULL ? ", and the password of an encrypted remote" : "");
@@ -271,6 +273,29 @@ open_positions(struct restorer *r)
 	    "; --positions must be a new or empty directory");
 }
 
+static int
+check_consumers(const struct restorer *r)
+{
+	int result = TOOL_DONE;
+
+	for (int i = 0; result == TOOL_DONE && i < r->options->checkpoint_count; i++)
+		result = placing_check_directory(r->options->checkpoints[i], r->options->operands[1]);
+	return result;
+}
+
+/* An unfinished copy may have positions beyond its records. A consumer may have started during the download. */
+static int
+check_saved_positions(const struct restorer *r)
+{
+	static const struct fileset none;
+	const struct fileset *set = label_is_point(get_last_piece(r)) ? &r->rebuild.files : &none;
+	int result = TOOL_DONE;
+
+	for (int i = 0; result == TOOL_DONE && i < r->options->checkpoint_count; i++)
+		result = placing_check_saved(set, r->options->checkpoints[i]);
+	return result == TOOL_DONE ? check_consumers(r) : result;
+}
+
 /* A failure removes the stage, so that the user can try another time at once. */
 static int
 fill_stage(struct restorer *r)
@@ -281,6 +306,8 @@ fill_stage(struct restorer *r)
 		result = apply_pieces(r);
 	if (result == TOOL_DONE)
 		result = rebuild_finish(&r->rebuild, &r->catalog);
+	if (result == TOOL_DONE)
+		result = check_saved_positions(r);
 	if (result != TOOL_DONE)
 		staging_cancel(&r->staging);
 	return result;
@@ -297,7 +324,7 @@ write_positions(const struct restorer *r)
 	for (size_t i = 0; i < set->count; i++)
 		if (set->files[i].path[0] == '/')
 			inventory_add(&inventory, "", set->files[i].path + 1);
-	return inventory_end(&inventory) == TOOL_DONE ? positions_write(set, &r->positions) : TOOL_INTERNAL;
+	return inventory_end(&inventory) == TOOL_DONE ? positions_write(set, NULL, &r->positions) : TOOL_INTERNAL;
 }
 
 static void
@@ -306,8 +333,8 @@ report_positions(const struct restorer *r)
 	const struct fileset *files = &r->rebuild.files;
 	bool has_positions = files->count > 0 && files->files[0].path[0] == '/';
 
-	if (has_positions && r->options->positions == NULL)
-		tool_say("the backup also has consumers' positions, which only --positions DIR restores");
+	if (has_positions && r->options->positions == NULL && r->options->checkpoint_count == 0)
+		tool_say("the backup also has consumers' positions, which only --positions DIR restores, or --checkpoint DIR");
 	if (!has_positions && r->options->positions != NULL && r->rebuild.lacks == NULL)
 		tool_say("the backup has no consumers' positions; its writer needs --checkpoint DIR for each consumer");
 }
@@ -351,9 +378,11 @@ report_result(const struct restorer *r)
 static int
 restore_point(struct restorer *r)
 {
-	int result = choose_point(r);
+	int result = check_consumers(r);
 
 	umask(022);
+	if (result == TOOL_DONE)
+		result = choose_point(r);
 	if (result == TOOL_DONE)
 		result = staging_open(&r->staging, r->options->operands[1]);
 	if (result == TOOL_DONE && r->options->positions != NULL)
@@ -364,6 +393,8 @@ restore_point(struct restorer *r)
 		result = fill_stage(r);
 	if (result == TOOL_DONE && r->positions.fd != -1 && label_is_point(get_last_piece(r)))
 		result = write_positions(r);
+	for (int i = 0; result == TOOL_DONE && i < r->options->checkpoint_count; i++)
+		result = placing_restore(&r->rebuild.files, r->options->checkpoints[i]);
 	if (result == TOOL_DONE)
 		result = staging_publish(&r->staging, &r->catalog);
 	if (result == TOOL_DONE)
@@ -371,8 +402,8 @@ restore_point(struct restorer *r)
 	return result == TOOL_DONE ? report_result(r) : result;
 }
 
-int
-verb_restore_continuous(const struct options *options)
+static int
+run_restorer(const struct options *options)
 {
 	struct restorer r = { .options = options, .staging = { .data.fd = -1, .stage.fd = -1 }, .positions.fd = -1, .batch.fd = -1,
 		.rebuild = { .staging = &r.staging, .directory.fd = -1 }, .progress_ns = clock_now_ns() };
@@ -392,5 +423,13 @@ verb_restore_continuous(const struct options *options)
 	staging_close(&r.staging);
 	free(r.plan.pieces.items);
 	free(r.folders.items);
+	return result;
+}
+
+int
+verb_restore_continuous(const struct options *options)
+{
+	int result = options->guard ? guard_check(options->operands[0], options->operands[1]) : run_restorer(options);
+
 	return result == TOOL_REFUSED ? TOOL_UNREACHABLE : result;
 }

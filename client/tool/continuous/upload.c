@@ -207,7 +207,8 @@ note_whole_audit(struct upload *u, const struct audit *audit)
 {
 	bool was_unreadable = u->is_unreadable;
 
-	u->is_unreadable = audit->current.access == DOWNLOAD_UNREADABLE;
+	if (!audit->current.has_lost_piece)
+		u->is_unreadable = audit->current.access == DOWNLOAD_UNREADABLE;
 	u->all_ms = state_now_ms(u->state) + (u->is_unreadable && !was_unreadable ? RECENT_MS : ALL_MS);
 	if (u->is_unreadable && !was_unreadable)
 		tool_say("warning: cannot read the stored pieces in %s; the backup continues, but a restore may fail. Check that "

@@ -9,8 +9,9 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
+#include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 int
@@ -60,4 +61,19 @@ holders_probe(const char *folder)
 			error = probe_socket(dirfd(directory), entry->d_name);
 	closedir(directory);
 	return error;
+}
+
+bool
+holders_has_link_of_user(const char *path)
+{
+	char name[PATH_MAX + 1];
+	struct stat status;
+
+	snprintf(name, sizeof(name), "%s/", path);
+	for (char *slash; (slash = strrchr(name, '/')) != NULL;) {
+		*slash = '\0';
+		if (lstat(name, &status) == 0 && S_ISLNK(status.st_mode) && status.st_uid != 0)
+			return true;
+	}
+	return false;
 }

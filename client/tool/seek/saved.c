@@ -139,22 +139,6 @@ lock_partition(struct saved *saved, int32_t partition)
 	return check_lock(name, holders_lock(fd));
 }
 
-/* A link of root's is allowed, because systemd makes one for a service with DynamicUser. */
-static bool
-has_link_of_user(const char *path)
-{
-	char name[NAME_BYTES];
-	struct stat status;
-
-	snprintf(name, sizeof(name), "%s/", path);
-	for (char *slash; (slash = strrchr(name, '/')) != NULL;) {
-		*slash = '\0';
-		if (lstat(name, &status) == 0 && S_ISLNK(status.st_mode) && status.st_uid != 0)
-			return true;
-	}
-	return false;
-}
-
 static int
 lock_directory(struct saved *saved, const struct target *target)
 {
@@ -210,7 +194,7 @@ saved_lock(struct saved *saved, const struct target *target)
 {
 	int count = saved->positions.is_directory ? saved->positions.count : 1, files = saved->positions.http.count, result;
 
-	if (geteuid() == 0 && has_link_of_user(saved->positions.path))
+	if (geteuid() == 0 && holders_has_link_of_user(saved->positions.path))
 		return refuse_file(saved->positions.path, "root writes through no link of another user; give the real path");
 	saved->locks = calloc((size_t)count, sizeof(int));
 	if (saved->locks == NULL) {

@@ -1,0 +1,156 @@
+/* See guard.h. It looks at every destination, because a mistyped or changed name would look like a first start. */
+#include "client/tool/continuous/guard.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/shared/tool.h"
+#include "client/tool/continuous/points.h"
+#include "common/array.h"
+#include "common/topics.h"
+#include "worker/storage/file.h"
+#include "worker/storage/segment.h"
+
+enum { UNFINISHED = -1, SINGLE_COPY = -2 };
+
+struct found {
+	char name[NAME_MAX + 1];
+	int64_t time_ms;	/* of its newest complete point, UNFINISHED or SINGLE_COPY */
+};
+
+struct search {
+	struct remote root;
+	struct found *backups;
+	size_t count, capacity;
+};
+
+/* ---- the data directory ---- */
+
+static int
+note_segment(int fd, const char *name, void *has_log)
+{
+	(void)fd;
+	*(bool *)has_log |= segment_is_name(name);
+	return 0;
+}
+
+static int
+note_log(int at_fd, const char *name, void *has_log)
+{
+	int fd;
+
+	if (*(bool *)has_log || topics_parse_directory(name) == -1)
+		return 0;
+	fd = openat(at_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd == -1)
+		return errno == ENOTDIR ? 0 : -1;
+	return file_close(fd, folder_visit(fd, note_segment, has_log));
+}
+
+static int
+look_for_log(const char *data_dir, bool *has_log)
+{
+	int fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd == -1 ? errno == ENOENT : file_close(fd, folder_visit(fd, note_log, has_log)) == 0)
+		return TOOL_DONE;
+	tool_say("cannot look for logs in %s: %s", data_dir, tool_explain(errno));
+	return TOOL_INTERNAL;
+}
+
+/* ---- the destinations ---- */
+
+static int
+add_backup(struct search *s, const char *name, int64_t time_ms)
+{
+	struct found *found;
+
+	if (array_reserve(&s->backups, &s->capacity, s->count + 1, sizeof(*found)) == -1) {
+		tool_say("out of memory");
+		return TOOL_INTERNAL;
+	}
+	found = &s->backups[s->count++];
+	found->time_ms = time_ms;
+	snprintf(found->name, sizeof(found->name), "%s", name);
+	for (char *p = found->name; *p != '\0'; p++)
+		if (iscntrl((unsigned char)*p))
+			*p = '?';
+	return TOOL_DONE;
+}
+
+/* The name "" is the root itself. */
+static int
+inspect_directory(const char *name, void *context)
+{
+	struct search *s = context;
+	const struct remote_path path = remote_join_path(&s->root, name, "");
+	const struct remote remote = { path.text, s->root.rclone == NULL ? NULL : path.text };
+	struct labels folders = { 0 };
+	int64_t time_ms = SINGLE_COPY;
+	int result = remote_list(&remote, NULL, &folders);
+
+	if (result == TOOL_DONE && folders.count > 0)
+		result = points_find_newest(&remote, &folders, &time_ms);
+	if (result == TOOL_DONE && (folders.count > 0 || remote_is_single_copy(&remote)))
+		result = add_backup(s, *name == '\0' ? "." : name, time_ms);
+	free(folders.items);
+	return result;
+}
+
+static int
+compare_newest_first(const void *a, const void *b)
+{
+	const struct found *x = a, *y = b;
+
+	if (x->time_ms != y->time_ms)
+		return x->time_ms > y->time_ms ? -1 : 1;
+	return strcmp(x->name, y->name);
+}
+
+static int
+report_backups(struct search *s, const char *data_dir)
+{
+	const struct found *newest = s->backups;
+
+	qsort(s->backups, s->count, sizeof(*newest), compare_newest_first);
+	for (const struct found *b = newest; b < newest + s->count; b++) {
+		const char *condition = b->time_ms == UNFINISHED ? "unfinished" : "single";
+
+		printf("%s  %s\n", b->name, b->time_ms >= 0 ? label_format_time(b->time_ms).text : condition);
+	}
+	fflush(stdout);
+	tool_say("%s has no log, but %s has a backup; an empty broker would give out its offsets again", data_dir, s->root.name);
+	if (newest->time_ms >= 0)
+		tool_say("restore '%s', which has the newest complete point, of %s", newest->name,
+		    label_format_time(newest->time_ms).text);
+	else
+		tool_say("no backup there has a complete point; restore what it has, or move it away to begin anew");
+	return TOOL_RANGE;
+}
+
+int
+guard_check(const char *root, const char *data_dir)
+{
+	struct search s = { 0 };
+	bool has_log = false;
+	int result = look_for_log(data_dir, &has_log);
+
+	if (result != TOOL_DONE || has_log)
+		return result;
+	result = remote_init(&s.root, root);
+	if (result == TOOL_DONE)
+		result = inspect_directory("", &s);
+	if (result == TOOL_DONE)
+		result = remote_visit_directories(&s.root, inspect_directory, &s);
+	if (result != TOOL_DONE)
+		tool_say("%s has no log, and it is unknown whether %s has a backup; do not start the broker yet", data_dir, root);
+	else if (s.count > 0)
+		result = report_backups(&s, data_dir);
+	free(s.backups);
+	return result;
+}

@@ -1,0 +1,169 @@
+/* See placing.h. */
+#include "client/tool/continuous/placing.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/shared/tool.h"
+#include "client/tool/continuous/positions.h"
+#include "client/tool/seek/holders.h"
+#include "worker/storage/file.h"
+
+/* ---- checking ---- */
+
+/* Fails with EWOULDBLOCK if a reader holds this file, or one below it. `context` is the path of `at_fd`. */
+static int
+probe_entry(int at_fd, const char *name, void *context)
+{
+	int flags = O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, fd;
+	char path[PATH_MAX];
+	struct stat st;
+
+	if (positions_is_ignored(name) || fstatat(at_fd, name, &st, AT_SYMLINK_NOFOLLOW) == -1)
+		return 0;
+	if (S_ISREG(st.st_mode)) {
+		fd = openat(at_fd, name, flags);
+		if (fd == -1)
+			return errno == ENOENT ? 0 : -1;
+		errno = holders_lock(fd);
+		return file_close(fd, errno == EWOULDBLOCK ? -1 : 0);
+	}
+	if (!S_ISDIR(st.st_mode))
+		return 0;
+	snprintf(path, sizeof(path), "%s/%s", (const char *)context, name);
+	if (fnmatch("*.locks", name, 0) == 0 && (errno = holders_probe(path)) == EWOULDBLOCK)
+		return -1;
+	fd = openat(at_fd, name, O_DIRECTORY | flags);
+	return fd == -1 ? -1 : file_close(fd, folder_visit(fd, probe_entry, path));
+}
+
+static int
+refuse_running_consumer(const char *directory)
+{
+	int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd == -1 ? errno == ENOENT : file_close(fd, folder_visit(fd, probe_entry, (void *)directory)) == 0)
+		return TOOL_DONE;
+	if (errno == EWOULDBLOCK) {
+		tool_say("--checkpoint %s: a consumer is running there; stop it, and run this command again", directory);
+		return TOOL_BUSY;
+	}
+	tool_say("--checkpoint %s: cannot check the directory: %s", directory, tool_explain(errno));
+	return TOOL_USAGE;
+}
+
+int
+placing_check_directory(const char *directory, const char *data_dir)
+{
+	if (folder_is_inside(directory, data_dir) || folder_is_inside(data_dir, directory)) {
+		tool_say("--checkpoint %s overlaps the data directory %s; choose places outside each other", directory, data_dir);
+		return TOOL_USAGE;
+	}
+	if (geteuid() == 0 && holders_has_link_of_user(directory)) {
+		tool_say("--checkpoint %s: root writes through no link of another user; restore with --positions", directory);
+		return TOOL_USAGE;
+	}
+	return refuse_running_consumer(directory);
+}
+
+static const struct fileset_file *
+find_saved(const struct fileset *set, const char *directory)
+{
+	char path[PATH_MAX];
+	const struct fileset_file *saved = positions_resolve(directory, path) == 0 ? fileset_find(set, path) : NULL;
+
+	return saved != NULL && S_ISDIR(saved->mode) ? saved : NULL;
+}
+
+int
+placing_check_saved(const struct fileset *set, const char *directory)
+{
+	const char *other = set->count > 0 && set->files[0].path[0] == '/' ? set->files[0].path : "none";
+
+	if (find_saved(set, directory) != NULL)
+		return TOOL_DONE;
+	tool_say("--checkpoint %s: this point has no copy of that directory (its first is %s), so nothing was restored; give the "
+	    "path that the writer had, or leave the option out", directory, other);
+	return TOOL_USAGE;
+}
+
+/* ---- writing ---- */
+
+struct moving {
+	const struct folder *top;
+	struct folder aside;	/* it is created for the first file */
+};
+
+static int
+create_aside(struct moving *m)
+{
+	char name[NAME_MAX];
+
+	for (int number = 1;; number++) {
+		snprintf(name, sizeof(name), POSITIONS_ASIDE_PREFIX "%d", number);
+		if (mkdirat(m->top->fd, name, FOLDER_MODE) == 0)
+			return folder_open(&m->aside, m->top, name, O_CREAT | O_NOFOLLOW) == TOOL_DONE ? 0 : -1;
+		if (errno != EEXIST)
+			return -1;
+	}
+}
+
+static int
+move_aside(int fd, const char *name, void *context)
+{
+	struct moving *m = context;
+
+	if (positions_is_ignored(name))
+		return 0;
+	if (m->aside.fd == -1 && create_aside(m) == -1)
+		return -1;
+	return renameat(fd, name, m->aside.fd, name);
+}
+
+static int
+clear_directory(const struct folder *top)
+{
+	struct moving m = { .top = top, .aside.fd = -1 };
+	int result = folder_visit(top->fd, move_aside, &m) == 0 ? TOOL_DONE : folder_fail(top, "move the files of", "");
+
+	if (m.aside.fd != -1)
+		tool_say("the earlier files of %s are in %s; delete them when the consumer runs well", top->path, m.aside.path);
+	folder_close(&m.aside);
+	return result;
+}
+
+/* A new machine may lack the parents too. folder_open reports a failure. */
+static void
+create_directories(const char *directory)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/", directory);
+	for (char *slash = path; (slash = strchr(slash + 1, '/')) != NULL; *slash = '/') {
+		*slash = '\0';
+		mkdir(path, 0755);
+	}
+}
+
+int
+placing_restore(const struct fileset *set, const char *directory)
+{
+	const struct fileset_file *saved = find_saved(set, directory);
+	struct folder top;
+	int result;
+
+	create_directories(directory);
+	result = folder_open(&top, NULL, directory, 0);
+	if (result == TOOL_DONE)
+		result = clear_directory(&top);
+	if (result == TOOL_DONE)
+		result = positions_write(set, saved, &top);
+	if (result == TOOL_DONE)
+		tool_say("the saved positions of %s are back in place", directory);
+	folder_close(&top);
+	return result;
+}

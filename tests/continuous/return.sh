@@ -1,0 +1,175 @@
+#!/bin/bash
+# The way back after a loss: restore --guard and restore --checkpoint.
+#
+# shellcheck disable=SC2317,SC2119 # check and await call the functions; options are optional
+set -u
+# shellcheck source=tests/continuous/kit.sh
+. "$(dirname "$0")/kit.sh"
+
+# guard STATUS [ROOT [DATA_DIR]]: it must change nothing.
+guard() {
+	describe root >before
+	exits "$1" restore --guard "${2:-root}" "${3:-new}"
+	describe root | diff before -
+}
+
+the_guard_passes_a_first_start_and_creates_nothing() {
+	mkdir -p root/{lost+found,photos/2026} empty
+	touch root/notes
+	guard 0
+	[ ! -e new ]
+	guard 0 root empty
+	[[ ! -s out && ! -s command.err ]]
+}
+
+the_guard_passes_a_log_without_asking_the_destination() {
+	mkdir root
+	start_broker
+	dest=root/first back_up
+	guard 0 root data
+	has_status 0 env PATH="$build" logbroker restore --guard rclone:away:path data
+	rm data/*/*.log
+	guard 8 root data
+}
+
+the_guard_names_the_backup_with_the_newest_complete_point() {
+	local name
+	mkdir root
+	start_broker
+	put 1 5
+	for name in b c a unfinished late; do
+		rm -rf state
+		dest=root/$name back_up
+	done
+	for name in root/late/*/*/*; do mv "$name" "${name%.*}.late"; done
+	for name in root/unfinished/*/*/*; do mv "$name" "${name%.*}.part"; done
+	rm -r state
+	dest=root/broken
+	back_up
+	back_up
+	rm root/broken/*/*/000000001-*
+	exits 0 backup root/nightly
+	guard 8
+	[ "$(cut -d ' ' -f 1 out | xargs)" = 'a c b broken late unfinished nightly' ]
+	grep -qx "a  $(time_of "$(printf '%s\n' root/a/*/*/* | tail -n 1)")" out
+	grep -qx 'unfinished  unfinished' out
+	said "restore 'a'"
+	guard 8 root/b
+	said "restore '.'"
+	guard 8 root/unfinished
+	said 'no backup there has a complete point'
+}
+
+the_guard_fails_if_it_cannot_tell() {
+	mkdir -p root bin
+	guard 2 missing
+	said 'missing does not exist'
+	touch new
+	guard 1
+	printf '#!/bin/sh\ncase $* in *lsf*) echo timeout >&2; exit 1 ;; esac\n' >bin/rclone
+	chmod +x bin/rclone
+	PATH=$PWD/bin:$PATH guard 4 rclone:remote:path absent
+	said 'do not start the broker'
+}
+
+# The backup has the position 5. The surviving one is 10.
+back_up_a_consumer() {
+	mkdir -p var/job/more other
+	echo saved >var/job/more/note
+	start_broker
+	put 1 5
+	exits 0 consume --checkpoint var/job/position t
+	chmod 750 var/job
+	back_up --checkpoint var/job --checkpoint other
+	cp -a var/job saved
+	put 6 10
+	exits 0 consume --checkpoint var/job/position t
+}
+
+checkpoint_puts_the_saved_files_back_and_keeps_the_others_aside() {
+	back_up_a_consumer
+	cp -a var/job survivor
+	touch other/untouched
+	restores 1 5 --checkpoint var/job/
+	diff -r -x '.before-restore.*' saved var/job
+	diff -r survivor var/job/.before-restore.1
+	[ "$(ls -A other)" = untouched ]
+	restores 1 5 --checkpoint "$PWD/var/job"
+	diff -r saved var/job/.before-restore.2
+	serve_restored
+	put 106 107
+	logbroker consume --checkpoint var/job/position t | cmp - <(seq -f %092g 106 107)
+	rm -r state
+	dest=second
+	back_up --checkpoint var/job
+	restore 0 --positions positions
+	diff -r -x '.before-restore.*' var/job "positions$PWD/var/job"
+	has_status 1 compgen -G "positions$PWD/var/job/.before*"
+}
+
+checkpoint_creates_a_lost_directory() {
+	back_up_a_consumer
+	rm -r var other
+	restores 1 5 --checkpoint var/job --checkpoint other
+	diff -r saved var/job
+	[[ $(stat -c %a var/job) == 750 && -d other ]]
+}
+
+# changes_nothing STATUS PATTERN OPTION...
+changes_nothing() {
+	describe var >before
+	restore "$1" "${@:3}"
+	said "$2"
+	describe var | diff before -
+	[[ ! -e restored || -z $(ls -A restored) ]]
+}
+
+checkpoint_refuses_a_running_consumer() {
+	back_up_a_consumer
+	cp var/job/position before_follow
+	logbroker follow --checkpoint var/job/position t >followed &
+	put 11 11
+	await has_status 1 cmp -s before_follow var/job/position
+	changes_nothing 9 'a consumer is running' --checkpoint other --checkpoint var/job
+	kill $!
+	wait $!
+	exec 8>var/job/more/position.lock
+	flock 8
+	changes_nothing 9 'a consumer is running' --checkpoint var/job
+}
+
+checkpoint_refuses_a_directory_that_the_backup_lacks() {
+	back_up_a_consumer
+	changes_nothing 2 'no copy of that directory' --checkpoint var/job --checkpoint var/jo
+	changes_nothing 2 'no copy of that directory' --checkpoint var
+	changes_nothing 2 overlaps --checkpoint .
+	rm -r dest state
+	put_noise 1100000
+	put_noise 1100000
+	back_up --checkpoint var/job
+	rm dest/*/*/*.point
+	changes_nothing 2 'no copy of that directory' --checkpoint var/job
+}
+
+the_guard_takes_no_option_of_a_restore() {
+	local option
+	mkdir root
+	for option in --list --at=now --positions=p --checkpoint=c; do
+		exits 2 restore --guard "$option" root new
+	done
+	exits 2 restore --guard root
+	exits 2 restore --checkpoint c -o prometheus root new
+	said prometheus
+	exits 2 restore --list --checkpoint c root
+}
+
+check the_guard_passes_a_first_start_and_creates_nothing
+check the_guard_passes_a_log_without_asking_the_destination
+check the_guard_names_the_backup_with_the_newest_complete_point
+check the_guard_fails_if_it_cannot_tell
+check the_guard_takes_no_option_of_a_restore
+check checkpoint_puts_the_saved_files_back_and_keeps_the_others_aside
+check checkpoint_creates_a_lost_directory
+check checkpoint_refuses_a_running_consumer
+check checkpoint_refuses_a_directory_that_the_backup_lacks
+finish
