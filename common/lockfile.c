@@ -1,6 +1,7 @@
 /* The lock on a data directory as a file, see lockfile.h. */
 #include "common/lockfile.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -134,6 +135,31 @@ holder_runs(pid_t pid, char *name)
 	    strcmp(name, "logworker") == 0 || strcmp(name, "logbroker") == 0);
 }
 
+/*
+ * The pids in the file may be those of another container, and mean other processes here. A holder has the file open. Returns true
+ * if the descriptors of the process cannot be listed, as for another user's.
+ */
+static bool
+may_have_open(pid_t pid, int fd)
+{
+	struct stat lock, other;
+	struct dirent *entry;
+	bool found = false;
+	char path[64];
+	DIR *list;
+
+	snprintf(path, sizeof(path), "/proc/%ld/fd", (long)pid);
+	if (fstat(fd, &lock) != 0 || (list = opendir(path)) == NULL)
+		return true;
+	while (!found && (entry = readdir(list)) != NULL)
+		if (fstatat(dirfd(list), entry->d_name, &other, 0) == 0)
+			found = other.st_dev == lock.st_dev && other.st_ino == lock.st_ino;
+		else
+			found = errno == EACCES;
+	closedir(list);
+	return found;
+}
+
 int
 lockfile_sign(int fd)
 {
@@ -183,7 +209,7 @@ lockfile_holders(int fd, char *names, size_t size)
 
 	*names = '\0';
 	for (int line = 0; line < LINES_MAX && read_line(fd, line, &pid) == 0; line++)
-		if (holder_runs(pid, name))
+		if (pid != getpid() && holder_runs(pid, name) && may_have_open(pid, fd))
 			to = append_holder(to, end, (long)pid, name, line, running++);
 	return running;
 }

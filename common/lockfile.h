@@ -44,7 +44,7 @@ int lockfile_sign(int fd);
  */
 int lockfile_sign_worker(int fd, int number);
 
-/* Names those in the file that still run ("12 supervisor, 14 worker 0"); returns their number. */
+/* Names the other processes in the file that still have it open ("12 supervisor, 14 worker 0"); returns their number. */
 int lockfile_holders(int fd, char *names, size_t size);
 
 #endif
