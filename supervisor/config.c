@@ -60,15 +60,16 @@ status_for_file(int error)
 static int
 check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings)
 {
-	const char *advice;
+	const char *advice, *owner;
 	int status;
 
 	if (settings_check_data(settings, path, errors, warnings) == 0)
 		return 0;
 	status = status_for(errno);
 	advice = sandbox_advice(settings->data_dir, errno);
-	if (*advice != '\0')
-		fprintf(errors, "%s: data_dir is not accessible%s\n", path, advice);
+	owner = sandbox_explain_owner(settings->data_dir, errno);
+	if (*owner != '\0' || *advice != '\0')
+		fprintf(errors, "%s: data_dir is not accessible%s%s\n", path, owner, advice);
 	return status;
 }
 

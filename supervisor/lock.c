@@ -61,8 +61,9 @@ make_directory(struct lock *lock, const char *data_dir)
 	if (mkdir(data_dir, 0750) == 0)
 		log_info("created the data directory %s", data_dir);
 	else if (errno != EEXIST) {
-		log_error("cannot create the data directory %s: %s%s%s", data_dir, strerror(errno),
-		    errno == ENOENT ? " (its parent must exist)" : room_explain_path(data_dir, errno), sandbox_advice(data_dir, errno));
+		log_error("cannot create the data directory %s: %s%s%s%s", data_dir, strerror(errno),
+		    errno == ENOENT ? " (its parent must exist)" : room_explain_path(data_dir, errno),
+		    sandbox_explain_owner(data_dir, errno), sandbox_advice(data_dir, errno));
 		return -1;
 	}
 	if (realpath(data_dir, lock->data_dir) == NULL) {
@@ -83,7 +84,7 @@ report_holder(const struct lock *lock, int fd)
 		    "workers have finished", lock->data_dir, names);
 	else
 		log_error("the data directory %s is in use: an unknown process holds %s/lock (fuser "
-		    "-v %s/lock names it)", lock->data_dir, lock->data_dir, lock->data_dir);
+		    "-v %s/lock names it, unless it runs in another container)", lock->data_dir, lock->data_dir, lock->data_dir);
 }
 
 /* What an earlier broker has left goes first. A hint only, so that a full disk does not keep the broker from starting. */
@@ -121,8 +122,8 @@ lock_take(struct lock *lock, const char *data_dir)
 		return LOCK_FAILED;
 	fd = lockfile_open(lock->data_dir, O_RDWR | O_CREAT, path);
 	if (fd < 0) {
-		log_error("cannot open %s/lock: %s%s%s", lock->data_dir, strerror(errno), room_explain_path(path, errno),
-		    errno == EISDIR ?
+		log_error("cannot open %s/lock: %s%s%s%s", lock->data_dir, strerror(errno), room_explain_path(path, errno),
+		    sandbox_explain_owner(path, errno), errno == EISDIR ?
 		    "; logbroker restore has not finished here; if it was interrupted, repeat it" :
 		    sandbox_advice(lock->data_dir, errno));
 		return LOCK_FAILED;

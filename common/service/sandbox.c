@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/log.h"
 
@@ -41,6 +43,23 @@ resolve_existing(const char *path, char *resolved)
 		if (strcmp(part, ".") == 0 || strspn(part, "/") == strlen(part))
 			return false;
 	return true;
+}
+
+const char *
+sandbox_explain_owner(const char *path, int error)
+{
+	static char text[PATH_MAX + 256];
+	char resolved[PATH_MAX];
+	struct stat status;
+	int saved = errno;
+
+	text[0] = '\0';
+	if (error == EACCES && resolve_existing(path, resolved) && stat(resolved, &status) == 0 && status.st_uid != geteuid())
+		snprintf(text, sizeof(text), "; the broker runs as user %lu, but %s belongs to user %lu and has mode %03o; "
+		    "the data directory and its files should belong to the broker's user", (unsigned long)geteuid(), resolved,
+		    (unsigned long)status.st_uid, (unsigned)(status.st_mode & ALLPERMS));
+	errno = saved;
+	return text;
 }
 
 /* PrivateTmp= mounts a part of a directory "systemd-private-...". The innermost, latest mount of the path decides. */
