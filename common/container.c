@@ -2,7 +2,25 @@
 #include "common/container.h"
 
 #include <signal.h>
+#include <stdio.h>
+#include <string.h>
 #include <unistd.h>
+
+bool
+container_is_main_process(void)
+{
+	char name[32];
+	bool is_init;
+	FILE *file;
+
+	if (getpid() == 1)
+		return true;
+	if (getppid() != 1 || (file = fopen("/proc/1/comm", "re")) == NULL)
+		return false;
+	is_init = fscanf(file, "%31s", name) == 1 && (strcmp(name, "docker-init") == 0 || strcmp(name, "podman-init") == 0);
+	fclose(file);
+	return is_init;
+}
 
 static void
 exit_by_signal(int number)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/container.h"
 #include "common/log.h"
 #include "common/service/systemd.h"
 
@@ -61,6 +62,17 @@ open_list(const struct settings *settings, struct endpoints *endpoints, const st
 	return 0;
 }
 
+/* Such a container passes its health check. A broker with only Unix sockets, or with a reachable gateway, is meant to be so. */
+static void
+warn_unreachable(const struct sockets *sockets)
+{
+	bool is_unreachable = endpoints_count_loopback(&sockets->listen) > 0 && endpoints_count_loopback(&sockets->gateway) >= 0;
+
+	if (is_unreachable && container_is_main_process())
+		log_warning("the broker listens only on loopback in a container, where published ports and other containers "
+		    "cannot reach it; unless its clients share its network, set %s to 0.0.0.0:9092", sockets->listen.setting);
+}
+
 int
 sockets_open(struct sockets *sockets, const struct settings *settings, bool dev)
 {
@@ -74,6 +86,7 @@ sockets_open(struct sockets *sockets, const struct settings *settings, bool dev)
 	if (adopt_sockets(sockets) != 0 || open_list(settings, &sockets->listen, settings->listen, settings->listen_count) != 0 ||
 	    open_list(settings, &sockets->gateway, settings->gateway_listen, settings->gateway_listen_count) != 0)
 		return EXIT_FAILURE;
+	warn_unreachable(sockets);
 	store_drop_untaken(&sockets->store, NULL);
 	if (sockets->web.count == 0 && settings->http.text != NULL &&
 	    endpoints_open(&sockets->web, &settings->http, ENDPOINT_LISTEN_MODE) != 0)

@@ -401,6 +401,20 @@ is_local(const struct endpoint *endpoint)
 	return false;
 }
 
+int
+endpoints_count_loopback(const struct endpoints *endpoints)
+{
+	int count = 0;
+
+	for (int i = 0; i < endpoints->count; i++) {
+		if (!is_local(&endpoints->list[i]))
+			return -1;
+		if (strncmp(endpoints->list[i].text, "unix:", strlen("unix:")) != 0)
+			count++;
+	}
+	return count;
+}
+
 void
 endpoints_warn_exposed(const struct endpoints *endpoints, const struct settings *settings)
 {

@@ -51,6 +51,9 @@ int endpoints_adopt(struct endpoints *endpoints, int descriptor);
 /* Logs one warning if other machines can reach a topic that has no access rules. */
 void endpoints_warn_exposed(const struct endpoints *endpoints, const struct settings *settings);
 
+/* Returns how many are on loopback, or -1 if other machines can reach one. */
+int endpoints_count_loopback(const struct endpoints *endpoints);
+
 /* Prints one field of the ready line, " KEY=ADDRESS,..." or " KEY=off". */
 void endpoints_print(FILE *to, const char *key, const struct endpoints *endpoints);
 

@@ -56,5 +56,5 @@ test_scripts += %D%/linger.sh
 test_scripts += %D%/pipeline.sh
 EXTRA_DIST += %D%/compat.sh %D%/compat_libraries.py %D%/narrow.sh %D%/without_zstd.sh
 
-test_scripts += %D%/shipper.sh %D%/examples.sh %D%/packet_loss.sh
+test_scripts += %D%/shipper.sh %D%/examples.sh %D%/packet_loss.sh %D%/container.sh
 EXTRA_DIST += %D%/shipper/journalctl
