@@ -14,6 +14,6 @@ const struct backup_problem_row backup_problems[BACKUP_PROBLEM_COUNT] = {
 	[BACKUP_RIVAL] = { "rival", true, "another writer uses the destination" },
 	[BACKUP_NEW_COPY] = { "new_copy", true, "it needs a new full copy, after a lost piece or a changed password or log" },
 	[BACKUP_BEHIND] = { "behind", true, "it is sending a backlog" },
-	[BACKUP_UNREADABLE] = { "unreadable", false, "its writer cannot read the stored pieces, so a restore may fail; run a drill" },
+	[BACKUP_UNREADABLE] = { "unreadable", false, "its writer cannot read the stored pieces, so a restore may fail" },
 	[BACKUP_FOLDER_WAITS] = { "folder_waits", false, "the next full copy cannot finish, so the current folder keeps growing" },
 };

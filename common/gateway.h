@@ -17,7 +17,7 @@
 #include "common/topics.h"
 
 enum {
-	GATEWAY_VERSION = 5,
+	GATEWAY_VERSION = 4,
 	GATEWAY_CHANNEL_FD = 3,
 	GATEWAY_BOARD_FD = 4,
 	GATEWAY_ROSTER_FD = 5,
@@ -41,12 +41,11 @@ struct gateway_topic {
 /* The settings in force. */
 struct gateway_rules {
 	int32_t version;
-	int32_t log_level;
+	int16_t log_level, always_check_host;	/* a supervisor up to 1.11.0 writes the level as 32 bits, and so 0 for the check */
 	int64_t buffer_bytes;		/* of [gateway] */
 	int64_t max_connections, max_frame_bytes, request_timeout_ms, drain_timeout_ms;	/* of [broker] */
 	char allow_origin[GATEWAY_TEXT_BYTES], allow_host[GATEWAY_TEXT_BYTES];	/* separated by commas or blanks; "" for none */
 	char ignore_parameters[GATEWAY_TEXT_BYTES];				/* likewise */
-	int32_t always_check_host;
 	int32_t topic_count;
 	struct gateway_topic topics[];	/* sorted by name in byte order */
 };
