@@ -5,7 +5,7 @@ AC_CONFIG_AUX_DIR([build-aux])
 AM_INIT_AUTOMAKE([foreign subdir-objects 1.16 dist-xz no-dist-gzip -Wall])
 AM_SILENT_RULES([yes])
 
-use_container='etc/Containerfile builds a container instead; see logbroker-tutorial(7), IN A CONTAINER'
+use_container='etc/Containerfile builds a container instead; see logbroker-containers(7)'
 AC_CANONICAL_HOST
 AS_CASE([$host_os], [linux*], [], [AC_MSG_ERROR([logbroker runs only on Linux, not on $host_os.
 $use_container])])

@@ -5,6 +5,8 @@ zshcompletiondir = $(datadir)/zsh/site-functions
 dist_zshcompletion_DATA = etc/completion/zsh/_logbroker
 
 EXTRA_DIST += etc/Containerfile .dockerignore
+# Each file by name, so that the keys in .env and the local backup stay out of the archive.
+EXTRA_DIST += etc/compose/compose.yaml etc/compose/conf/broker.ini etc/compose/example.env etc/compose/steps.sh
 
 # README's picture. To regenerate it: ./runtests page && cp build/gcc/screenshots/live-page.png etc
 EXTRA_DIST += etc/live-page.png

@@ -3,7 +3,7 @@
 need_linux() {
 	[ "$(uname -s)" = Linux ] && return 0
 	echo "logbroker runs only on Linux, not on $(uname -s). Build and run the container of etc/Containerfile instead;" >&2
-	echo "'man man/logbroker-tutorial.7' has the commands under IN A CONTAINER." >&2
+	echo "'man man/logbroker-containers.7' has the commands." >&2
 	return 1
 }
 

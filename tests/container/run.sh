@@ -158,7 +158,6 @@ the_broker_runs_as_process_1_of_a_read_only_image() {
 	start_broker as_process_1 && grep 'ready: .* pid=1$' "$work/log"
 }
 
-# The command is the tutorial's.
 a_container_for_tests_has_the_given_topics() {
 	local mounts=() command=(logsupervisor --dev --gateway 0.0.0.0:9094 orders=4 clicks)
 	start_broker inside && curl -fsS -d five $address:9094/topics/orders/3 &&

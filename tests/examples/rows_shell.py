@@ -99,6 +99,7 @@ ROWS = [
 ]
 
 EXEMPT = {
+    Display("logbroker-containers.7", "import signal"): "tests/container/compose.sh runs it, also through a restore",
     Display("logbroker-operations.7", "mv new kept"): "tests/blackbox/salvage.sh runs it, with typos and a failed export",
     Display("logbroker-operations.7", "ls $work/kept"): "tests/blackbox/salvage.sh runs it, with typos and a failed export",
     Session("logbroker-backup.7", "logbroker dump"): "tests/vm/backup.sh runs it, and the row salvage has the mishaps",

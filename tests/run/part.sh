@@ -502,6 +502,18 @@ part_container() {
 	    grep '^size: ' "$logs/image.log"
 }
 
+part_compose() {
+	local engine=(tests/container/engine.sh build/compose) tools=$PWD/build/compose/tools/bin
+	[ -e "$tools/minio" ] ||
+	    run tools micromamba create -y -q -p "${tools%/bin}" -c conda-forge docker-compose minio-server || return
+	"${engine[@]}" serve >"$logs/engine.log" 2>&1 &
+	if run images tests/container/images.sh build/compose; then
+		run compose "${engine[@]}" run env PATH="$PATH:/usr/sbin:$tools" tests/container/compose.sh build/compose/work
+		grep -h '^| ' "$logs/compose.log"
+	fi
+	"${engine[@]}" stop
+}
+
 part_systems() {
 	local system
 	for system in container unstable; do

@@ -1,0 +1,126 @@
+#!/bin/sh
+# The commands of the services in compose.yaml. They run inside the containers.
+set -u
+data=/var/lib/logbroker
+# The guard's mark is in the volume of the records, so that both are lost together.
+mark=$data/guard-passed
+refused=/dev/shm/backup-refused
+root=${BACKUP_ROOT:-/backup}
+name=${BACKUP_NAME:-first}
+
+say() {
+	printf '%s\n' "$@" >&2
+}
+
+# Prints the destination with this name.
+locate() {
+	case $root in
+	*: | */) echo "$root$1" ;;
+	*) echo "$root/$1" ;;
+	esac
+}
+
+# The engine creates these directories as root.
+set_owners() {
+	chown 9092 $data /positions /state /backup || exit
+}
+
+pause() {
+	trap exit TERM INT
+	sleep "$1" &
+	wait $!
+}
+
+explain_way_back() {
+	say '' 'The records are gone, so the broker does not start. If their volume is only missing, bring it back. Otherwise:' \
+	    '    docker compose stop' \
+	    "    docker compose run --rm restore $1" \
+	    '    set BACKUP_NAME in the file .env to a name that you have never used' \
+	    '    docker compose up -d' '' 'To begin anew with empty topics instead:' '    docker compose down -v'
+	if [ "$root" = /backup ]; then
+		say '    docker compose run --rm guard find /backup -mindepth 1 -delete    # deletes all local backups'
+	else
+		say "    point .env to another bucket or folder, because $root has these backups"
+	fi
+}
+
+run_guard() {
+	set_owners
+	found=$(logbroker restore --guard "$root" $data)
+	status=$?
+	[ $status != 0 ] || exec touch $mark
+	rm -f $mark
+	if [ $status = 8 ]; then
+		say "$found"
+		explain_way_back "$(echo "$found" | awk 'NR == 1 { print $2 ~ /^[0-9]/ ? $1 : "NAME" }')"
+	else
+		say "The broker has no records, and does not start until $root shows whether it has a backup." \
+		    'Check the destination and the file .env, then repeat "docker compose up -d".'
+	fi
+	exit $status
+}
+
+# run_restore NAME [OPTION...]
+run_restore() {
+	case ${1:--} in
+	-*)
+		say 'usage: docker compose run --rm restore NAME [--at WHEN]' '"docker compose run --rm guard" lists the names.'
+		exit 2
+		;;
+	esac
+	set_owners
+	destination=$(locate "$1")
+	shift
+	logbroker restore --checkpoint /positions "$@" "$destination" $data
+	status=$?
+	case $status in
+	0 | 7) ;;
+	9) say 'Run "docker compose stop", and repeat the restore.'; exit 9 ;;
+	*) say 'Nothing is restored. See "The way back" in logbroker-containers(7).'; exit $status ;;
+	esac
+	diff -u /etc/logbroker/broker.ini $data/broker.ini >&2 ||
+	    say 'The saved broker.ini (+) differs from conf/broker.ini (-), which the broker uses. Correct that file first.'
+	say 'Set BACKUP_NAME in the file .env to a name that you have never used, and run "docker compose up -d".' \
+	    'A consumer that keeps its position elsewhere needs "logbroker seek --at-most" with the position above.'
+	exit $status
+}
+
+# "docker compose restart" and a reboot ignore depends_on.
+run_broker() {
+	[ -e $mark ] || say 'The broker waits, because the guard has not passed its volume. Run "docker compose up".'
+	until [ -e $mark ]; do pause 1; done
+	exec logsupervisor -f /etc/logbroker/broker.ini
+}
+
+# A restart cannot fix a refusal, so the container then stays up, and is unhealthy.
+run_backup() {
+	destination=$(locate "$name")
+	rm -f $refused
+	logbroker backup --continuous --state "/state/$(echo "$destination" | tr / _)" --checkpoint /positions "$destination" &
+	writer=$!
+	trap 'kill $writer; wait $writer; exit' TERM INT
+	wait $writer
+	status=$?
+	case $status in
+	2) say 'There is no backup. Correct the file .env, and run "docker compose up -d".' ;;
+	6 | 8) say "There is no backup. In the file .env, set BACKUP_NAME to a name that you have never used, in place of $name." \
+	    'Then run "docker compose up -d".' ;;
+	*) exit $status ;;
+	esac
+	touch $refused
+	pause infinity
+}
+
+# The backup is healthy once it has reported, and while it is not overdue.
+check_backup() {
+	[ ! -e $refused ] && logbroker status -o json | tr -d ' \n' | grep -q '"overdue":false,"report_age_seconds":[0-9]'
+}
+
+case ${1:-} in
+guard) run_guard ;;
+restore) shift; run_restore "$@" ;;
+broker) run_broker ;;
+backup) run_backup ;;
+check-backup) check_backup ;;
+*) say 'usage: steps.sh guard | restore NAME | broker | backup | check-backup'; exit 2 ;;
+esac
