@@ -8,6 +8,8 @@ set -u
 . "$(dirname "$0")/../kit/shell.sh"
 # shellcheck source=tests/kit/skip.sh
 . "$(dirname "$0")/../kit/skip.sh"
+# shellcheck source=tests/kit/wallclock.sh
+. "$(dirname "$0")/../kit/wallclock.sh"
 
 topics=$'t = 2\nu = 2'
 kinds=(job/checkpoint job/follower job/directory)
@@ -170,6 +172,49 @@ a_damaged_record_gives_no_fingerprint() {
 	seek job/directory t/0 --to 2 --apply
 	[ "$(xargs <job/directory/0)" = 2 ]
 	stop_broker
+}
+
+# The records 1 to 9 are three hours old, and fill a segment of t/0. It has three more from now.
+begin_with_old_records() {
+	shift_clock $((-3 * 3600))
+	topics+=$'\n[log]\nsegment_bytes = 1KiB'
+	begin
+	stop_broker
+	shift_clock 0
+	start_broker
+	seq -f %0990g 3 | logbroker produce --batch-records 1 t/0
+}
+
+to_moves_forward_and_back_to_a_time() {
+	local when
+	begin_with_old_records
+	for path in "${kinds[@]}"; do
+		seek "$path" t --to 0:2,01:05 --apply
+		leaves_files 0 'give --to a date with a time' "$path" t --since 1h
+		for when in "$(date -d -1hour '+%F %R')" "$(date -ud -1hour +%FT%TZ)" "$(date -d -1hour +@%s)"; do
+			seek "$path" t --to "$when"
+			shows '0 2 9 0 7 1 5 9 0 4'
+		done
+		seek "$path" t/0 --to "$when" --apply
+		[ "$(offsets_of "$path")" = '9 5' ]
+		seek "$path" t --to @0 --apply
+		[ "$(offsets_of "$path")" = '0 0' ]
+	done
+	leaves_files 2 'in the future' job/follower t --to "$(date -d +1hour +@%s)" --apply
+	leaves_files 2 "--to '2026-31-01T10:00'" job/follower t --to 2026-31-01T10:00 --apply
+	leaves_files 2 'a date with a time' job/follower t --to 2026-01-31 --apply
+	leaves_files 2 'takes the position' job/follower t --at-most "$when" --apply
+}
+
+a_time_whose_records_are_removed_gives_a_warning() {
+	begin_with_old_records
+	seek job/follower t --since 4h
+	has_status 1 grep warning seek.err
+	logbroker trim --before 9 --apply t/0 >trim.err 2>&1
+	seek job/follower t --to end --apply
+	seek job/follower t --since 4h
+	[ "$(grep -c 'warning: t/0 .* offsets below 9' seek.err)" -eq "$(grep -c warning seek.err)" ]
+	grep -q warning seek.err
 }
 
 a_place_that_is_a_time_moves_like_its_offset() {
@@ -342,6 +387,8 @@ check the_printed_command_undoes_the_move
 check removed_records_are_neither_a_target_nor_skipped
 check only_moved_partitions_get_a_fingerprint
 check a_damaged_record_gives_no_fingerprint
+check to_moves_forward_and_back_to_a_time
+check a_time_whose_records_are_removed_gives_a_warning
 check a_place_that_is_a_time_moves_like_its_offset
 check a_job_keeps_its_own_partitions
 check a_position_from_another_log_does_not_stay

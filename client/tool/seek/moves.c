@@ -57,20 +57,30 @@ check_offset(struct planner *p, const struct lb_partition_metadata *log, int64_t
 	return TOOL_RANGE;
 }
 
+/* The removed records have taken their times with them, so this cannot be certain. */
 static int
-find_offset(struct planner *p, const struct lb_partition_metadata *log, int64_t *offset)
+find_time(struct planner *p, const struct lb_partition_metadata *log, int64_t *offset)
 {
 	struct lb_found found = { 0 };
 	enum lb_code code;
 
+	code = lb_connection_find(p->connection, p->topic->name, log->partition, p->target->time_ms, &found, &p->error);
+	*offset = MIN(found.lower, log->high_watermark);
+	if (code == LB_OK && log->log_start_offset > 0 && *offset <= log->log_start_offset)
+		tool_say("warning: %s/%d has no record from before that time; retention or trim has removed the offsets below "
+		    "%" PRId64 ", and some of them may be from after it", p->topic->name, log->partition, log->log_start_offset);
+	return check_call(p, code);
+}
+
+static int
+find_offset(struct planner *p, const struct lb_partition_metadata *log, int64_t *offset)
+{
 	switch (p->target->kind) {
 	case TARGET_OFFSETS:
 		*offset = checkpoint_get(&p->target->offsets, log->partition);
 		return check_offset(p, log, *offset);
 	case TARGET_TIME:
-		code = lb_connection_find(p->connection, p->topic->name, log->partition, p->options->since_ms, &found, &p->error);
-		*offset = MIN(found.lower, log->high_watermark);
-		return check_call(p, code);
+		return find_time(p, log, offset);
 	default:
 		*offset = p->target->kind == TARGET_END ? log->high_watermark : log->log_start_offset;
 		return TOOL_DONE;

@@ -13,6 +13,8 @@ finish_moves(struct saved *saved, const struct moves *moves, const struct target
 
 	if (moves->changes == 0) {
 		tool_say("nothing to move: %s is already at %sthe target", path, target->only_back ? "or before " : "");
+		if (target->only_back && target->kind == TARGET_TIME)
+			tool_say("--since only moves back; to skip records, give --to a date with a time");
 		return TOOL_DONE;
 	}
 	if (!saved->options->apply) {

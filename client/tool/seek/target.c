@@ -3,9 +3,11 @@
 
 #include <sys/param.h>
 
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "client/shared/moment.h"
 #include "client/shared/tool.h"
 #include "common/number.h"
 
@@ -34,8 +36,9 @@ add_place(struct target *target, const char *text, size_t size)
 	place.partition = (int32_t)number_take(&rest, CHECKPOINT_PARTITION_MAX);
 	has_partition = size < sizeof(word) && place.partition >= 0 && *rest == ':';
 	if (!has_partition || position_parse_offset(&place, rest + 1, 0) != NULL || place.offset < 0) {
-		tool_say("'%s' is wrong: %s, such as 0:17,1:250; for a time, use --since", word, target->only_back ?
-		    "--at-most takes the position that restore printed" : "--to takes earliest, end, an offset or a position");
+		tool_say("'%s' is wrong: %s, such as 0:17,1:250; for a time, use --since%s", word, target->only_back ?
+		    "--at-most takes the position that restore printed" : "--to takes earliest, end, an offset or a position",
+		    target->only_back ? "" : ", or give --to a date with a time, such as 2027-01-31T14:05");
 		return TOOL_USAGE;
 	}
 	if (checkpoint_get(&target->offsets, place.partition) >= 0) {
@@ -93,6 +96,27 @@ parse_text(struct target *target, const char *text, const struct checkpoint *sav
 	return offset >= 0 ? assign_offset(target, offset, saved) : parse_position(target, text);
 }
 
+/* 01:05 is a position, and 1700000000 is an offset. */
+static bool
+is_time(const char *text)
+{
+	return text[0] == '@' || fnmatch("[0-9][0-9][0-9][0-9]-*:*", text, 0) == 0;
+}
+
+/* --times rounds up, so a printed time can be a second ahead. */
+static int
+parse_time(struct target *target, const char *text, int64_t now_ms)
+{
+	target->time_ms = moment_parse(text, now_ms, MOMENT_EARLIER);
+	if (target->time_ms < 0)
+		tool_say("--to '%s': %s", text, moment_explain(target->time_ms));
+	else if (target->time_ms > now_ms + 1000)
+		tool_say("--to '%s' is in the future; check the time zone, or use --to end", text);
+	else
+		return TOOL_DONE;
+	return TOOL_USAGE;
+}
+
 static int
 refuse_partition(const struct checkpoint *saved, int32_t partition)
 {
@@ -123,10 +147,13 @@ int
 target_parse(struct target *target, const struct options *options, const struct checkpoint *saved)
 {
 	const char *text = options->seek_to != NULL ? options->seek_to : options->seek_at_most;
-	int result;
+	int result = TOOL_DONE;
 
-	*target = (struct target){ TARGET_TIME, options->seek_to == NULL, options->partition, { .fd = -1 } };
-	result = text != NULL ? parse_text(target, text, saved) : TOOL_DONE;
+	*target = (struct target){ TARGET_TIME, options->seek_to == NULL, options->partition, options->since_ms, { .fd = -1 } };
+	if (options->seek_to != NULL && is_time(text))
+		result = parse_time(target, text, options->now_ms);
+	else if (text != NULL)
+		result = parse_text(target, text, saved);
 	return result == TOOL_DONE ? check_partitions(target, saved) : result;
 }
 

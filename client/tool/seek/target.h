@@ -11,6 +11,7 @@ struct target {
 	enum target_kind kind;
 	bool only_back;			/* --since and --at-most */
 	int32_t partition;		/* of TOPIC/PARTITION; -1: all */
+	int64_t time_ms;		/* of TARGET_TIME */
 	struct checkpoint offsets;	/* of TARGET_OFFSETS; a struct position would hold only 128 */
 };
 
