@@ -510,6 +510,7 @@ part_compose() {
 	if run images tests/container/images.sh build/compose; then
 		run compose "${engine[@]}" run env PATH="$PATH:/usr/sbin:$tools" tests/container/compose.sh build/compose/work
 		grep -h '^| ' "$logs/compose.log"
+		run kube tests/container/kube.sh build/compose
 	fi
 	"${engine[@]}" stop
 }
