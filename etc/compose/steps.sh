@@ -80,8 +80,7 @@ run_restore() {
 	esac
 	diff -u /etc/logbroker/broker.ini $data/broker.ini >&2 ||
 	    say 'The saved broker.ini (+) differs from conf/broker.ini (-), which the broker uses. Correct that file first.'
-	say 'Set BACKUP_NAME in the file .env to a name that you have never used, and run "docker compose up -d".' \
-	    'A consumer that keeps its position elsewhere needs "logbroker seek --at-most" with the position above.'
+	say 'Set BACKUP_NAME in the file .env to a name that you have never used, and run "docker compose up -d".'
 	exit $status
 }
 
@@ -98,7 +97,7 @@ run_backup() {
 	rm -f $refused
 	logbroker backup --continuous --state "/state/$(echo "$destination" | tr / _)" --checkpoint /positions "$destination" &
 	writer=$!
-	trap 'kill $writer; wait $writer; exit' TERM INT
+	trap 'kill $writer; wait $writer; exit $?' TERM INT
 	wait $writer
 	status=$?
 	case $status in

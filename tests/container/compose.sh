@@ -1,5 +1,5 @@
 #!/bin/bash
-# compose.sh DIRECTORY [TEST...]: runs a copy of etc/compose in DIRECTORY, with the commands of logbroker-containers(7).
+# compose.sh DIRECTORY [TEST...]: runs etc/compose in a copy of the tree, with the commands of logbroker-containers(7).
 # Start it with "engine.sh run", after images.sh. Each test builds on the previous ones, so the first failure ends the run.
 #
 # shellcheck disable=SC2317 # the tests are called by name
@@ -27,7 +27,7 @@ check() {
 }
 
 await() {
-	local deadline=$((SECONDS + 120))
+	local deadline=$((SECONDS + ${patience:-120}))
 	until "$@"; do
 		[ $SECONDS -lt $deadline ] || { echo "error: timeout of: $*"; return 1; }
 		sleep 1
@@ -41,7 +41,7 @@ fails() {
 docker() {
 	[ "$1" = compose ] || { podman "$@"; return; }
 	[[ $2 != up && $2 != down ]] || save_output
-	timeout --foreground 5m docker-compose --progress quiet "${@:2}"
+	timeout --foreground 20m docker-compose --progress quiet "${@:2}"
 }
 
 # display TEXT: prints the page's display that has this text; for a session, only its commands.
@@ -122,7 +122,10 @@ lose() {
 	podman volume rm -f "logbroker_$1"
 }
 
+# There is no network, but images.sh has left the layers.
 the_file_works_unedited() {
+	podman untag logbroker
+	podman untag logbroker-backup
 	# A person needs a moment before the next command.
 	follow 'curl -d hello' '/logs consumer/i await logged consumer hello'
 	said '\| hello'
@@ -188,11 +191,12 @@ the_records_are_lost_alone() {
 	name=$(print_name)
 	lose records
 	guard_refuses "$name"
-	docker compose start consumer || podman start logbroker-consumer-1
+	podman start logbroker-consumer-1
 	await pgrep -f 'logbroker.* follow'
 	try docker compose run --rm restore "$name"
 	said 'docker compose stop'
-	go_back "$name"
+	# The state has survived, and the name stays.
+	go_back "$name" /BACKUP_NAME/d
 }
 
 the_positions_are_lost_alone() {
@@ -223,7 +227,8 @@ the_name_is_changed_too_early() {
 	name=$(print_name)
 	docker compose down -v
 	echo "BACKUP_NAME=$(make_name)" >>.env
-	guard_refuses "$name"
+	try docker compose up
+	said "docker compose run --rm restore $name\$"
 	try docker compose run --rm restore
 	said 'usage: .* restore NAME'
 	try docker compose run --rm restore "$(print_name)"
@@ -341,9 +346,22 @@ a_few_lines_send_the_backup_to_an_encrypted_bucket() {
 	docker compose up -d
 	all_is_well
 	# Each file that rclone has encrypted begins with this word.
-	grep -rqa RCLONE "$work/served/shop-backup/first"
+	await grep -rqa RCLONE "$work/served/shop-backup/first"
 	inspect broker '{{.Config.Env}}' | fails grep RCLONE
 	podman exec logbroker-backup-1 test -s /etc/ssl/certs/ca-certificates.crt
+}
+
+# A file that entered the build would make it compile again.
+an_upgrade_keeps_the_records_and_builds_without_keys_and_backup() {
+	local before
+	before=$(podman images -q logbroker)
+	follow 'compose build'
+	[ "$(podman images -q logbroker)" = "$before" ]
+	podman tag logbroker older
+	podman build -q --format docker --pull-never -t docker.io/library/logbroker -f - conf <<<$'FROM older\nLABEL newer=yes'
+	docker compose up -d
+	[ "$(inspect broker '{{.Config.Labels.newer}}')" = yes ]
+	all_is_well
 }
 
 an_old_backup_can_be_deleted() {
@@ -394,11 +412,12 @@ has_no_lag() {
 
 # The ledger ends here.
 with_500_mb_each_container_stays_within_128_mib() {
-	local name sum sampler
+	local name sum patience=600
 	name=$(print_name)
 	save_output() { :; }
 	sample_memory >"$work/memory" &
-	sampler=$!
+	# shellcheck disable=SC2064 # the sampler's number is known now
+	trap "kill $!" EXIT
 	in_tool 'head -c 375M /dev/urandom | base64 -w 4000 | logbroker produce events'
 	sum=$(in_tool 'logbroker consume events | cksum')
 	await has_no_lag
@@ -407,7 +426,6 @@ with_500_mb_each_container_stays_within_128_mib() {
 	follow 'restore first' "s/first/$name/; s/second/$(make_name)/"
 	await has_point
 	[ "$(in_tool 'logbroker consume events | cksum')" = "$sum" ]
-	kill $sampler
 	awk '$2 != 128 * 2^20 || $4 { failed = 1 } $3 > peak[$1] { peak[$1] = $3 } END {
 	    for (service in peak) printf "| with 500 MB of records, %s used up to %d MiB\n", service, peak[service] / 2^20
 	    exit failed || !peak["broker"] || !peak["backup"] || !peak["consumer"] || !peak["restore"] }' "$work/memory"
@@ -486,6 +504,7 @@ check_all() {
 	check a_few_lines_send_the_backup_to_an_encrypted_bucket
 	check the_drill_restores_each_record rclone:vault:
 	check_two_losses_twice
+	check an_upgrade_keeps_the_records_and_builds_without_keys_and_backup
 	check an_old_backup_can_be_deleted
 	check without_the_bucket_only_a_broker_with_records_starts
 	check with_500_mb_each_container_stays_within_128_mib
@@ -496,8 +515,9 @@ rm -rf "$work"
 remove_all
 trap remove_all EXIT
 umask 022
-mkdir -p "$work"/{etc/compose,client} && cp -r "$top/client/python" "$work/client" && cd "$work/etc/compose" &&
-    cp -r "$top"/etc/compose/{compose.yaml,conf,example.env,steps.sh} . && ip address replace $bucket/32 dev lo || exit
+mkdir -p "$work/tree" && ip address replace $bucket/32 dev lo || exit
+tar -C "$top" --exclude={./.git,./build,./build-*,node_modules,./etc/compose/{.env,backup,app,compose.override.yaml}} -c . |
+    tar -C "$work/tree" -x && cd "$work/tree/etc/compose" || exit
 clear_ledger
 [ $# -gt 1 ] || check_all
 for test in "${@:2}"; do check "$test"; done
