@@ -389,12 +389,12 @@ without_the_bucket_only_a_broker_with_records_starts() {
 
 # Prints "SERVICE LIMIT ANONYMOUS_BYTES KILLS" for each container, until it is ended.
 sample_memory() {
-	local group id
+	local group id label='{{index .Config.Labels "com.docker.compose.service"}}'
 	local -A services
 	while sleep 0.2; do
 		for group in /sys/fs/cgroup/memory/libpod_parent/libpod-*; do
 			id=${group##*-}
-			: "${services[$id]:=$(podman inspect --format '{{index .Config.Labels "com.docker.compose.service"}}' "$id")}"
+			: "${services[$id]:=$(podman inspect --format "$label" "$id")}"
 			awk -v service="${services[$id]}" '{ value[$1] = $2 } END { if (service && value["total_rss"])
 			    print service, value["hierarchical_memory_limit"], value["total_rss"], value["oom_kill"] }' \
 			    "$group"/memory.{stat,oom_control} || true
