@@ -18,3 +18,6 @@ test_helpers += %D%/campaign.so
 %C%_campaign_so_CFLAGS = $(AM_CFLAGS) -fPIC
 %C%_campaign_so_LDFLAGS = -Wc,-shared
 %C%_campaign_so_LDADD =
+
+# The parts store and s3 run these.
+EXTRA_DIST += %D%/store.py %D%/store_campaign.py %D%/store_kit.py %D%/store_rows.py %D%/store_sftp.py %D%/store_week.py

@@ -29,6 +29,39 @@ start_server() {
 	END
 }
 
+# The writer waits for late listings by the clock.
+has_ended_or_time_passes() {
+	has_ended "$writer" || { move_monotonic 1; false; }
+}
+
+# As after a power cut of the server. The writer may still finish a new folder before its timeout.
+a_piece_that_became_short_is_noticed_at_the_stop() {
+	local status=0
+	start_both
+	start_writer --every 1h
+	truncate -s -1 "$(last_piece)"
+	kill "$writer"
+	await has_ended_or_time_passes
+	wait "$writer" || status=$?
+	logged_once 'is missing or short'
+	if [ $status -ne 7 ]; then
+		[ $status -eq 0 ]
+		restores 1 15
+	fi
+}
+
+variables_hide_no_piece_and_no_changed_password() {
+	start_both
+	encrypt_destination
+	send_one_piece
+	put 16 25
+	RCLONE_CONFIG_SECRET_PASSWORD=$(rclone obscure changed)
+	export RCLONE_CONFIG_SECRET_PASSWORD RCLONE_LOG_FILE=rclone.log
+	back_up
+	logged_once 'cannot decrypt the folder'
+	RCLONE_PROGRESS=true RCLONE_EXCLUDE='000000001-*' restores 1 25
+}
+
 a_torn_encrypted_piece_is_left_out() {
 	local size
 	start_both
@@ -44,6 +77,7 @@ has_tools() {
 	command -v rclone && ssh-keygen -q -t ed25519 -N '' -f "$scratch/key"
 }
 
+remote_checks+=(a_piece_that_became_short_is_noticed_at_the_stop variables_hide_no_piece_and_no_changed_password)
 [ "${1:-}" != all ] || remote_checks+=("${further_checks[@]}" a_torn_encrypted_piece_is_left_out)
 check_if has_tools 'needs rclone and ssh-keygen' "${remote_checks[@]}"
 finish

@@ -541,6 +541,12 @@ part_sftp() {
 	build_gcc_tests tests/faults/wallclock.so tests/continuous/reports.so && run sftp tests/continuous/sftp.sh
 }
 
+part_store() {
+	build_gcc_tests tests/faults/wallclock.so tests/continuous/reports.so && work_in_memory || return
+	run rows tests/continuous/store_rows.py
+	run campaign tests/continuous/store_campaign.py --runs 12
+}
+
 # The system's rclone runs first, then the one from conda-forge.
 part_s3() {
 	local tools=$PWD/build/s3/bin
@@ -551,7 +557,12 @@ part_s3() {
 	run current env PATH="$tools:$PATH" MINIO_BIN="$tools" tests/continuous/s3.sh
 	run sftp-system tests/continuous/sftp.sh all
 	run sftp-current env PATH="$tools:$PATH" tests/continuous/sftp.sh all
-	grep -h '^| ' "$logs"/{system,current}.log
+	work_in_memory
+	run rows-current env PATH="$tools:$PATH" tests/continuous/store_rows.py
+	run week-system tests/continuous/store_week.py
+	run week-current env PATH="$tools:$PATH" tests/continuous/store_week.py
+	run campaign tests/continuous/store_campaign.py --rclone "$tools"
+	grep -h '^| ' "$logs"/{system,current,rows-current,week-system,week-current,campaign}.log
 }
 
 part_memory() {

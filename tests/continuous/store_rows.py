@@ -1,0 +1,372 @@
+#!/usr/bin/env python3
+"""usage: store_rows.py [PATTERN...]
+
+The continuous backup on a store with one fault at a time, through the rclone in PATH. Start it in a build that has
+tests/faults/wallclock.so and tests/continuous/reports.so. PATTERN selects rows by their names, which end in :plain or :crypt.
+"""
+
+import fnmatch
+import json
+import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+sys.dont_write_bytecode = True
+from store import BUSY, DENIED, Cut, Fault, LostAnswer, Request  # noqa: E402
+from store_kit import OTHER_PASSWORD, TOP, Program, Site, expect_status, finish, list_children, open_site, passes  # noqa: E402
+from store_sftp import serve_sftp  # noqa: E402
+
+PLAIN, CRYPT, BOTH = ["plain"], ["crypt"], ["plain", "crypt"]
+LOSS = "is missing or short"
+DAMAGE = "torn|damaged|cannot decrypt"
+# An encrypted piece has a header of 32 bytes, and then blocks of 64 KiB and 16 bytes.
+IN_HEADER, AFTER_HEADER, IN_BLOCK, AFTER_BLOCK = 20, 32, 1000, 32 + 65552
+LARGE = 1500  # records, for a piece of two blocks
+ROWS: dict[str, Callable[[Site], None]] = {}
+Check = Callable[..., None]
+
+
+def row(modes: list[str], **variants: object) -> Callable[[Check], Check]:
+    """Adds the check for each mode, and for each variant with its value as the second argument."""
+    def add(check: Check) -> Check:
+        for mode in modes:
+            for name, value in variants.items():
+                ROWS[f"{check.__name__}:{name}:{mode}"] = lambda site, value=value: check(site, value)
+            if not variants:
+                ROWS[f"{check.__name__}:{mode}"] = check
+        return check
+    return add
+
+
+def start_writer(site: Site, pieces: int = 1, records: int = 10, dest: str = "") -> Program:
+    site.produce(records)
+    writer = site.launch_writer(dest)
+    writer.catch_up()
+    site.send(writer, pieces - 1, records)
+    return writer
+
+
+def store_backup(site: Site, pieces: int = 3, records: int = 10) -> list[str]:
+    """Returns the keys of the pieces. It starts rclone only once."""
+    expect_status(start_writer(site, pieces, records, "local").stop(), 0)
+    site.run("rclone", "copy", "--s3-no-check-bucket", "local", site.dest.removeprefix("rclone:"))
+    assert len(site.list_pieces()) == pieces
+    return site.list_pieces()
+
+
+def fail_downloads(site: Site, key: str, fault: Fault) -> None:
+    site.store.choose_fault = lambda request: fault if request == ("get", key) else None
+
+
+def list_problems(site: Site) -> list[str]:
+    status = json.loads(site.run("curl", "-sS", "--unix-socket", "control.sock", "http://localhost/status.json"))
+    return [problem["name"] for problem in status["backup"].get("problems", [])]
+
+
+def expect_one_exact_folder(site: Site, writer: Program) -> None:
+    expect_status(writer.stop(), 0)
+    assert site.count_folders() == 1 and not writer.said(f"{LOSS}|cannot decrypt"), "the writer gave up its folder"
+    site.store.end_faults()
+    site.clock.advance(60)
+    site.expect_exact_restore()
+
+
+# ---- the writer ----
+
+
+def lose_piece(site: Site) -> None:
+    site.store.lose(site.list_pieces()[1])
+
+
+def shorten_piece(site: Site) -> None:
+    site.store.shorten(site.list_pieces()[1], -1)
+
+
+@row(PLAIN, lost=lose_piece)
+@row(CRYPT, short=shorten_piece)
+def a_recent_loss_is_noticed_within_five_minutes(site: Site, spoil: Callable[[Site], None]) -> None:
+    writer = start_writer(site, 3)
+    spoil(site)
+    deadline = site.clock.read() + 300
+    while not writer.said(LOSS):
+        assert site.clock.read() < deadline, "the loss was not noticed"
+        site.produce()
+        writer.step(10 if deadline - site.clock.read() <= 80 else 110)
+    writer.catch_up()
+    expect_status(writer.stop(), 0)
+    assert site.count_folders() == 2
+    site.expect_exact_restore()
+
+
+@row(CRYPT, lost=lose_piece)
+@row(PLAIN, short=shorten_piece)
+def a_loss_is_noticed_at_the_stop(site: Site, spoil: Callable[[Site], None]) -> None:
+    writer = start_writer(site, 3)
+    spoil(site)
+    status = writer.stop()
+    assert writer.said(LOSS), f"status {status}, and the loss was not noticed"
+    if status != 0:
+        expect_status(status, 7)
+        writer = site.launch_writer()
+        writer.catch_up()
+        expect_status(writer.stop(), 0)
+    assert site.count_folders() == 2
+    site.expect_exact_restore()
+
+
+@row(BOTH, write_only="forbids_reading", archived="is_archived")
+def unreadable_pieces_make_the_backup_doubtful(site: Site, switch: str) -> None:
+    setattr(site.store, switch, True)
+    writer = start_writer(site, 2)
+    assert writer.said("cannot read the stored pieces"), "the log has no warning"
+    assert "the backup is doubtful" in site.run("logbroker", "status")
+    assert list_problems(site) == ["unreadable"]
+    expect_status(site.launch_restore().finish(limit_s=60), 4)
+    expect_one_exact_folder(site, writer)
+
+
+@row(PLAIN)
+def the_status_tells_a_denied_key_from_an_absent_server(site: Site) -> None:
+    writer = start_writer(site)
+    site.store.choose_fault = lambda request: DENIED
+    site.produce()
+    writer.run_until("the problem 'denied'", lambda: list_problems(site) == ["denied"], 60)
+    site.store.go_away()
+    writer.run_until("the problem 'unreachable'", lambda: list_problems(site) == ["unreachable"], 60)
+    site.store.end_faults()
+    site.store.come_back()
+    writer.catch_up()
+    assert list_problems(site) == []
+
+
+@row(CRYPT)
+def a_changed_password_is_noticed_with_a_log_file(site: Site) -> None:
+    expect_status(start_writer(site).stop(), 0)
+    site.environment |= {"RCLONE_LOG_FILE": "rclone.log", "RCLONE_CONFIG_SECRET_PASSWORD": OTHER_PASSWORD}
+    writer = start_writer(site)
+    expect_status(writer.stop(), 0)
+    assert writer.said("cannot decrypt the folder"), "the new password was not noticed"
+    site.expect_exact_restore()
+
+
+@row(CRYPT, in_header=Cut(IN_HEADER), after_header=Cut(AFTER_HEADER), in_block=Cut(IN_BLOCK), unsized=Cut(IN_BLOCK, "unsized"))
+def a_cut_download_is_no_changed_password(site: Site, cut: Cut) -> None:
+    site.store.choose_fault = lambda request: cut if request.kind == "get" else None
+    site.produce(100)
+    writer = site.launch_writer()
+    writer.step()
+    assert site.store.count_requests()["get"] > 0
+    site.store.end_faults()
+    site.send(writer)
+    expect_one_exact_folder(site, writer)
+
+
+@row(BOTH, running=False, restarted=True)
+def a_stored_piece_is_accepted_if_it_cannot_be_overwritten(site: Site, restarts: bool) -> None:
+    def lose_answer(request: Request) -> Fault:
+        if request.kind != "put":
+            return None
+        site.store.choose_fault = lambda request: BUSY if restarts else None
+        return LostAnswer()
+
+    site.store.forbids_overwriting = True
+    writer = start_writer(site)
+    site.store.choose_fault = lose_answer
+    site.produce()
+    writer.run_until("the upload", lambda: len(site.list_pieces()) == 2)
+    if restarts:
+        writer.kill()
+        site.store.choose_fault = lambda request: None
+        writer = site.launch_writer()
+    site.send(writer)
+    expect_one_exact_folder(site, writer)
+
+
+@row(CRYPT)
+def a_short_piece_is_not_accepted_if_it_cannot_be_overwritten(site: Site) -> None:
+    def tear_piece(request: Request) -> Fault:
+        if request.kind != "put":
+            return None
+        site.store.put_object(request.key, b"torn" * 20)
+        site.store.choose_fault = lambda request: None
+        return DENIED
+
+    site.store.forbids_overwriting = True
+    writer = start_writer(site)
+    site.store.choose_fault = tear_piece
+    site.produce()
+    status = writer.stop()
+    if status == 0:
+        site.expect_exact_restore()
+    expect_status(status, 0, 7)
+
+
+@row(PLAIN, by_3_s=3, by_20_s=20)
+@row(CRYPT, by_20_s=20)
+def late_listings_begin_no_new_folder(site: Site, lag_s: int) -> None:
+    site.store.listing_lag_s = lag_s
+    writer = start_writer(site)
+    pieces = len(site.list_pieces())
+    site.produce()
+    writer.run_until("the upload", lambda: len(site.list_pieces()) > pieces)
+    writer.kill()
+    writer = site.launch_writer()
+    site.send(writer)
+    site.produce()
+    expect_one_exact_folder(site, writer)
+
+
+@row(PLAIN)
+def an_idle_writer_makes_no_request_between_its_hourly_points(site: Site) -> None:
+    writer = start_writer(site)
+    for _ in range(2):
+        site.store.requests.clear()
+        for _ in range(11):
+            writer.step(300)
+        assert not site.store.requests, f"after less than an hour: {site.store.requests}"
+        writer.run_until("the hourly point", lambda: site.store.count_requests()["put"] == 1, 360, 60)
+
+
+@row(BOTH)
+def the_ordinary_load_costs_at_most_a_tenth_more_than_its_uploads(site: Site) -> None:
+    pieces = 50
+    writer = start_writer(site)
+    site.store.requests.clear()
+    began = site.clock.read()
+    site.send(writer, pieces)
+    counts = site.store.count_requests()
+    print(f"| {pieces} pieces in {site.clock.read() - began:.0f} s: requests {dict(sorted(counts.items()))}")
+    upload_requests = 3 if site.encrypts else 1  # crypt asks twice whether its path is a file
+    assert counts["put"] == pieces and counts.total() <= 1.1 * pieces * upload_requests
+
+
+# ---- the restore ----
+
+
+@row(PLAIN, last=(-1, Cut(IN_BLOCK)), last_unsized=(-1, Cut(IN_BLOCK, "unsized")), earlier=(1, Cut(IN_BLOCK)))
+@row(CRYPT, last=(-1, Cut(IN_BLOCK)), last_in_header=(-1, Cut(IN_HEADER)), last_after_block=(-1, Cut(AFTER_BLOCK)),
+     last_unsized=(-1, Cut(IN_BLOCK, "unsized")), earlier=(1, Cut(IN_BLOCK)), earlier_reset=(1, Cut(IN_HEADER, "reset")))
+def a_cut_download_is_no_damage(site: Site, fault: tuple[int, Cut]) -> None:
+    fail_downloads(site, store_backup(site, records=LARGE)[fault[0]], fault[1])
+    restore = site.launch_restore()
+    expect_status(restore.finish(step_s=200), 4)
+    assert not restore.said(f"{DAMAGE}|--at"), "the restore reported damage"
+
+
+@row(CRYPT, by_one_byte=-1, in_header=IN_HEADER, after_header=AFTER_HEADER, in_tag=AFTER_HEADER + 8, after_block=AFTER_BLOCK,
+     empty=0)
+def a_torn_last_piece_is_left_out(site: Site, size: int) -> None:
+    site.store.shorten(store_backup(site, 2, LARGE)[-1], size)
+    restore = site.launch_restore()
+    site.expect_records(restore, LARGE)
+    assert restore.said("torn")
+
+
+@row(CRYPT, cut=False, torn=True)
+def an_alias_of_crypt_tells_a_passing_cut_from_damage(site: Site, is_torn: bool) -> None:
+    last = store_backup(site, 2, 100)[-1]
+    config = site.home / "rclone.conf"
+    config.write_text(config.read_text().replace(f"bucket/{TOP}", "bucket") + f"[alias]\ntype = alias\nremote = secret:{TOP}\n")
+    site.dest = "rclone:alias:"
+    if is_torn:
+        site.store.shorten(last, -1)
+    first_call: list[int] = []
+
+    def cut_first_call(request: Request) -> Fault:
+        if request.kind != "get":
+            return None
+        call = list_children(restore.process.pid)
+        first_call[:] = first_call or call
+        return Cut(IN_BLOCK, "unsized") if call == first_call else None
+
+    with site.store.lock:
+        site.store.choose_fault = cut_first_call
+        restore = site.launch_restore()
+    site.expect_records(restore, 100 if is_torn else 200)
+
+
+@row(CRYPT)
+def a_torn_earlier_piece_is_damage(site: Site) -> None:
+    site.store.shorten(store_backup(site)[1], -1)
+    restore = site.launch_restore()
+    expect_status(restore.finish(limit_s=60), 6)
+    assert restore.said("the latest time that works")
+
+
+@row(PLAIN, progress={"RCLONE_PROGRESS": "true"},
+     filters={"RCLONE_EXCLUDE": "000000003-*", "RCLONE_MAX_DEPTH": "1", "RCLONE_MIN_SIZE": "1M", "RCLONE_DRY_RUN": "true"})
+def variables_change_no_listing(site: Site, variables: dict[str, str]) -> None:
+    store_backup(site)
+    site.environment |= variables
+    site.store.choose_fault = lambda request: time.sleep(0.7) if request.kind == "list" else None
+    site.expect_exact_restore()
+
+
+def restore_into_outage(site: Site) -> Program:
+    """The server goes away after the download of the last piece, which comes first."""
+    keys = store_backup(site)
+
+    def go_away(request: Request) -> None:
+        if ("get", keys[-1]) in site.store.requests:
+            site.store.go_away()
+
+    site.store.choose_fault = go_away
+    restore = site.launch_restore()
+    restore.await_line("retrying", 60)
+    assert restore.said("connection refused"), "the restore does not name the cause"
+    site.store.end_faults()
+    return restore
+
+
+@row(BOTH)
+def a_restore_outlasts_an_outage(site: Site) -> None:
+    restore = restore_into_outage(site)
+    for seconds in 45, 480:
+        restore.step(seconds)
+    site.store.come_back()
+    site.expect_records(restore)
+
+
+@row(PLAIN)
+def a_restore_ends_after_ten_minutes_without_a_piece(site: Site) -> None:
+    expect_status(restore_into_outage(site).finish(limit_s=660, step_s=330), 4)
+
+
+@row(PLAIN)
+def a_restore_fails_at_once_before_its_first_piece(site: Site) -> None:
+    store_backup(site, 1)
+    site.store.choose_fault = lambda request: BUSY if request.kind == "get" else None
+    expect_status(site.launch_restore().finish(limit_s=30), 4)
+
+
+@row(PLAIN)
+def a_restore_does_not_wait_for_a_store_that_refuses(site: Site) -> None:
+    fail_downloads(site, store_backup(site)[1], DENIED)
+    expect_status(site.launch_restore().finish(limit_s=30), 4)
+
+
+@row(PLAIN)
+def a_restore_adapts_to_ten_logins(site: Site) -> None:
+    pieces = 200
+    (site.home / "served/bucket").mkdir(parents=True)
+    expect_status(start_writer(site, pieces, 1, f"served/bucket/{TOP}").stop(), 0)
+    relay = serve_sftp(site, 0.02, limit=10)
+    began = time.monotonic()
+    site.expect_exact_restore()
+    print(f"| {pieces} pieces over SFTP with ten logins: {time.monotonic() - began:.0f} s, {relay.refused} logins refused")
+    assert relay.refused <= 15, "rclone pauses for up to two seconds after each refused login"
+
+
+def run_row(name: str) -> None:
+    with open_site(name.endswith(":crypt")) as site:
+        ROWS[name](site)
+
+
+if __name__ == "__main__":
+    names = [name for name in ROWS if any(fnmatch.fnmatch(name, pattern) for pattern in sys.argv[1:] or ["*"])]
+    if not names:
+        sys.exit(f"no row matches; these exist: {' '.join(ROWS)}")
+    with ThreadPoolExecutor(3) as pool:
+        finish(list(pool.map(lambda name: passes(name, partial(run_row, name)), names)))
