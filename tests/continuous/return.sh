@@ -72,6 +72,39 @@ the_guard_fails_if_it_cannot_tell() {
 	said 'do not start the broker'
 }
 
+the_guard_takes_only_a_partition_for_a_log() {
+	mkdir -p root new/{t-0.old,u-0}
+	touch new/t-0.old/00000000000000000000.log new/t-0
+	start_broker
+	dest=root/first back_up
+	guard 8
+}
+
+the_guard_follows_a_link_and_fails_if_its_disk_is_away() {
+	mkdir root
+	ln -s ../dest root/first
+	guard 4
+	said 'cannot list root/first'
+	start_broker
+	back_up
+	guard 8
+	said "restore 'first'"
+}
+
+the_guard_fails_if_it_cannot_list_one_destination() {
+	mkdir -p root bin
+	cat >bin/rclone <<-'EOF'
+		#!/bin/sh
+		case $* in
+		*--dirs-only*) printf '%s/\n' first second ;;
+		*lsf*first) echo timeout >&2; exit 1 ;;
+		esac
+	EOF
+	chmod +x bin/rclone
+	PATH=$PWD/bin:$PATH guard 4 rclone:remote:
+	said 'cannot list remote:first'
+}
+
 # The backup has the position 5. The surviving one is 10.
 back_up_a_consumer() {
 	mkdir -p var/job/more other
@@ -151,6 +184,69 @@ checkpoint_refuses_a_directory_that_the_backup_lacks() {
 	changes_nothing 2 'no copy of that directory' --checkpoint var/job
 }
 
+# The broker's socket stands for that of a reader. A killed reader leaves its socket behind.
+checkpoint_refuses_a_reader_in_node_js_only_while_it_runs() {
+	back_up_a_consumer
+	mkdir var/job/position.locks
+	ln control.sock var/job/position.locks/reader
+	changes_nothing 9 'a consumer is running' --checkpoint var/job
+	stop_broker
+	restores 1 5 --checkpoint var/job
+}
+
+checkpoint_refuses_a_socket_that_it_cannot_ask() {
+	back_up_a_consumer
+	mkdir var/job/position.locks
+	ln control.sock var/job/position.locks/reader
+	chmod 0 control.sock
+	obey_modes
+	has_status 2 "${launcher[@]}" logbroker restore --checkpoint var/job dest restored 2>command.err
+	said 'cannot check the directory'
+}
+
+can_give_away_a_link() {
+	ln -s . "$scratch/link" && chown -h 12345 "$scratch/link"
+}
+
+checkpoint_as_root_refuses_a_link_of_another_user() {
+	back_up_a_consumer
+	mv var real
+	ln -s real var
+	chown -h 12345 var
+	changes_nothing 2 'no link of another user' --checkpoint var/job
+	[ ! -e real/job/.before-restore.1 ]
+	chown -h 0 var
+	restores 1 5 --checkpoint var/job
+}
+
+checkpoint_leaves_out_a_neighbour_with_a_longer_name() {
+	mkdir -p var/job var/job2
+	touch var/job/mine var/job2/theirs
+	start_broker
+	put 1 5
+	back_up --checkpoint var
+	rm -r var
+	restores 1 5 --checkpoint var/job
+	[ "$(find var -mindepth 1)" = $'var/job\nvar/job/mine' ]
+}
+
+checkpoint_refuses_a_saved_file_and_a_place_in_the_data_directory() {
+	back_up_a_consumer
+	rm var/job/position
+	changes_nothing 2 'no copy of that directory' --checkpoint var/job/position
+	mkdir -p restored
+	exits 2 restore --checkpoint restored/job dest restored
+	said overlaps
+}
+
+checkpoint_passes_over_an_archive_of_the_earlier_files() {
+	mkdir -p var/job
+	echo archive >var/job/.before-restore.1.tar
+	back_up_a_consumer
+	restores 1 5 --checkpoint var/job
+	diff -r -x .before-restore.1 saved var/job
+}
+
 the_guard_takes_no_option_of_a_restore() {
 	local option
 	mkdir root
@@ -167,9 +263,18 @@ check the_guard_passes_a_first_start_and_creates_nothing
 check the_guard_passes_a_log_without_asking_the_destination
 check the_guard_names_the_backup_with_the_newest_complete_point
 check the_guard_fails_if_it_cannot_tell
+check the_guard_takes_only_a_partition_for_a_log
+check the_guard_follows_a_link_and_fails_if_its_disk_is_away
+check the_guard_fails_if_it_cannot_list_one_destination
 check the_guard_takes_no_option_of_a_restore
 check checkpoint_puts_the_saved_files_back_and_keeps_the_others_aside
 check checkpoint_creates_a_lost_directory
 check checkpoint_refuses_a_running_consumer
 check checkpoint_refuses_a_directory_that_the_backup_lacks
+check checkpoint_refuses_a_reader_in_node_js_only_while_it_runs
+check_if can_obey_modes 'file modes do not apply' checkpoint_refuses_a_socket_that_it_cannot_ask
+check_if can_give_away_a_link 'needs root' checkpoint_as_root_refuses_a_link_of_another_user
+check checkpoint_leaves_out_a_neighbour_with_a_longer_name
+check checkpoint_refuses_a_saved_file_and_a_place_in_the_data_directory
+check checkpoint_passes_over_an_archive_of_the_earlier_files
 finish

@@ -35,7 +35,7 @@ probe_entry(int at_fd, const char *name, void *context)
 	if (!S_ISDIR(st.st_mode))
 		return 0;
 	snprintf(path, sizeof(path), "%s/%s", (const char *)context, name);
-	if (fnmatch("*.locks", name, 0) == 0 && (errno = holders_probe(path)) == EWOULDBLOCK)
+	if (fnmatch("*.locks", name, 0) == 0 && (errno = holders_probe(path)) != 0)
 		return -1;
 	fd = openat(at_fd, name, O_DIRECTORY | flags);
 	return fd == -1 ? -1 : file_close(fd, folder_visit(fd, probe_entry, path));

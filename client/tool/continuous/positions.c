@@ -161,11 +161,13 @@ read_by_type(struct reading *r, int dir_fd, const char *name)
 {
 	struct stat st;
 
+	if (positions_is_ignored(name))
+		return 0;
 	if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == -1)
 		return -1;
 	if (S_ISLNK(st.st_mode))
 		fprintf(r->notices, "%s is a symbolic link, and is not copied\n", r->path);
-	if (S_ISDIR(st.st_mode) && !positions_is_ignored(name))
+	if (S_ISDIR(st.st_mode))
 		return read_directory(r, dir_fd, name, O_NOFOLLOW);
 	return S_ISREG(st.st_mode) ? read_file(r, dir_fd, name) : 0;
 }

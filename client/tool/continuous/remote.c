@@ -253,20 +253,29 @@ remote_list_groups(const struct remote *remote, const struct label *folder, int6
 	return result;
 }
 
+struct printing {
+	FILE *output;
+	char failed[NAME_MAX + 1];
+};
+
+/* A link that leads nowhere is a failure, because its disk may have a backup. */
 static int
-print_directory(int fd, const char *name, void *output)
+print_directory(int fd, const char *name, void *context)
 {
+	struct printing *p = context;
 	struct stat st;
 
-	if (fstatat(fd, name, &st, 0) == 0 && S_ISDIR(st.st_mode))
-		return fprintf(output, "%s/\n", name) < 0 ? -1 : 0;
-	return 0;
+	if (fstatat(fd, name, &st, 0) == 0)
+		return S_ISDIR(st.st_mode) && fprintf(p->output, "%s/\n", name) < 0 ? -1 : 0;
+	snprintf(p->failed, sizeof(p->failed), "%s", name);
+	return -1;
 }
 
 /* Prints a line for each, as rclone does. */
 static int
 print_directories(const struct remote *remote, FILE *output)
 {
+	struct printing p = { .output = output };
 	enum rclone_outcome outcome;
 	int fd;
 
@@ -275,9 +284,9 @@ print_directories(const struct remote *remote, FILE *output)
 		if (outcome != RCLONE_ABSENT)
 			return report_outcome(outcome, "list", remote->rclone);
 	} else if ((fd = open(remote->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) != -1 || errno != ENOENT) {
-		if (fd != -1 && file_close(fd, folder_visit(fd, print_directory, output)) == 0 && fseek(output, 0, SEEK_SET) == 0)
+		if (fd != -1 && file_close(fd, folder_visit(fd, print_directory, &p)) == 0 && fseek(output, 0, SEEK_SET) == 0)
 			return TOOL_DONE;
-		tool_say("cannot list %s: %s", remote->name, tool_explain(errno));
+		tool_say("cannot list %s: %s", remote_join_path(remote, p.failed, "").text, tool_explain(errno));
 		return TOOL_UNREACHABLE;
 	}
 	tool_say("%s does not exist; check its spelling, mount its disk, or create it", remote->name);
