@@ -10,16 +10,16 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "client/tool/continuous/bulletin.h"
 #include "client/tool/continuous/expiry.h"
 #include "client/tool/continuous/round.h"
 #include "client/tool/continuous/upload.h"
-#include "client/tool/control.h"
 #include "client/tool/verb.h"
 #include "common/clock.h"
 
 #define NO_EVENT BACKUP_PROBLEM_COUNT
 
-enum { PATIENCE_MS = 60000, WEEK_MS = 7 * STATE_DAY_MS, DAMAGE_PAUSE_ROUNDS = 60, LAST_ROUNDS = 3, REPORT_BYTES = 320 };
+enum { PATIENCE_MS = 60000, WEEK_MS = 7 * STATE_DAY_MS, DAMAGE_PAUSE_ROUNDS = 60, LAST_ROUNDS = 3 };
 
 /* Times are those of state_now_ms. */
 struct writer {
@@ -41,7 +41,6 @@ struct writer {
 	char *lacks, *next_lacks, *notices;	/* the lines that were logged last */
 	bool cannot_read_data;		/* the broker answers, but the writer cannot open its directory */
 	bool next_has_waited;
-	bool knows_old_broker;
 };
 
 static int64_t
@@ -71,14 +70,13 @@ has_text(const char *text)
 	return text != NULL && text[0] != '\0';
 }
 
-/* Prints why the backup is late or doubtful, as the value of a parameter. `event` may be NO_EVENT. */
-static void
-print_problems(const struct writer *w, enum backup_problem event, FILE *path)
+static struct bulletin
+list_problems(const struct writer *w)
 {
 	const struct series *current = &w->state.current;
 	bool has_file_lacks = has_text(w->round.lacks);
 	bool has_log_lacks = has_text(w->lacks) && (!has_file_lacks || strcmp(w->lacks, w->round.lacks) != 0);
-	bool is_on[BACKUP_PROBLEM_COUNT + 1] = {
+	struct bulletin bulletin = { .age_ms = -1, .problems = {
 		[BACKUP_STATE_DISK] = w->disk.is_on,
 		[BACKUP_DATA_DIR] = w->cannot_read_data,
 		[BACKUP_PARTITION] = has_log_lacks && !current->is_kept,
@@ -87,59 +85,33 @@ print_problems(const struct writer *w, enum backup_problem event, FILE *path)
 		[BACKUP_NEW_COPY] = current->is_broken || current->is_kept || has_extra_partitions(w),
 		[BACKUP_UNREADABLE] = w->upload.is_unreadable,
 		[BACKUP_FOLDER_WAITS] = w->state.next.folder.number > 0 && has_text(w->next_lacks),
-	};
-	const char *separator = "";
+	} };
 
-	is_on[event] = true;
-	is_on[w->upload.cause] |= w->upload.outage.is_on;
-	for (int i = 0; i < BACKUP_PROBLEM_COUNT; i++) {
-		if (is_on[i]) {
-			fprintf(path, "%s%s", separator, backup_problems[i].name);
-			separator = ",";
-		}
-	}
+	bulletin.problems[w->upload.cause] |= w->upload.outage.is_on;
+	return bulletin;
 }
 
-/* A writer that was refused says nothing of the age, because the right one may be running. */
-static void
-print_report(struct writer *w, enum backup_problem event, FILE *path)
-{
-	const struct series *leader = find_leader(w);
-	bool is_copying = leader->first_point_ms == -1 && w->log_bytes > 0;
-
-	fputs("/backup?problems=", path);
-	print_problems(w, is_copying && event == BACKUP_BEHIND ? NO_EVENT : event, path);
-	if (event == BACKUP_MISMATCH)
-		return;
-	if (w->state.good_wall_ms != -1)
-		fprintf(path, "&age_ms=%" PRId64, read_clock(w) - w->good_ms);
-	if (is_copying)
-		fprintf(path, "&copied_bytes=%" PRId64 "&total_bytes=%" PRId64, MIN(leader->carried_bytes, w->log_bytes),
-		    w->log_bytes);
-}
-
-/* A failure needs no message: the round has logged that the broker is unavailable, or the broker shows a growing age. */
+/*
+ * `event` is one more problem, or NO_EVENT. A full copy shows its progress instead of a backlog. A writer that was refused says
+ * nothing of the age, because the right one may be running.
+ */
 static void
 send_report(struct writer *w, enum backup_problem event)
 {
-	struct control_answer answer = { 0 };
-	char text[REPORT_BYTES] = "";
-	FILE *path;
+	const struct series *leader = find_leader(w);
+	struct bulletin bulletin = list_problems(w);
 
 	if (w->options->no_report || (w->broker.is_on && !w->cannot_read_data))
 		return;
-	path = fmemopen(text, sizeof(text) - 1, "w");
-	if (path == NULL)
-		return;
-	print_report(w, event, path);
-	fclose(path);
-	tool_mute(true);
-	control_ask(w->options, "POST", text, false, &answer);
-	tool_mute(false);
-	if (control_is_too_old(&answer) && !w->knows_old_broker)
-		tool_say("the broker is too old to show the age of the backup; after an upgrade, restart it");
-	w->knows_old_broker |= control_is_too_old(&answer);
-	control_free(&answer);
+	if (event != BACKUP_MISMATCH && w->state.good_wall_ms != -1)
+		bulletin.age_ms = read_clock(w) - w->good_ms;
+	if (event != BACKUP_MISMATCH && leader->first_point_ms == -1) {
+		bulletin.copied_bytes = MIN(leader->carried_bytes, w->log_bytes);
+		bulletin.total_bytes = w->log_bytes;
+	}
+	if (event != NO_EVENT)
+		bulletin.problems[event] = event != BACKUP_BEHIND || bulletin.total_bytes == 0;
+	bulletin_send(&bulletin, w->options);
 }
 
 /* ---- pieces ---- */

@@ -1,0 +1,49 @@
+/* See bulletin.h. */
+#include "client/tool/continuous/bulletin.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/shared/tool.h"
+#include "client/tool/control.h"
+
+enum { PATH_BYTES = 512 };
+
+static void
+print_path(const struct bulletin *bulletin, FILE *path)
+{
+	const char *separator = "";
+
+	fputs("/backup?problems=", path);
+	for (int i = 0; i < BACKUP_PROBLEM_COUNT; i++) {
+		if (bulletin->problems[i]) {
+			fprintf(path, "%s%s", separator, backup_problems[i].name);
+			separator = ",";
+		}
+	}
+	if (bulletin->age_ms != -1)
+		fprintf(path, "&age_ms=%" PRId64, bulletin->age_ms);
+	if (bulletin->total_bytes > 0)
+		fprintf(path, "&copied_bytes=%" PRId64 "&total_bytes=%" PRId64, bulletin->copied_bytes, bulletin->total_bytes);
+}
+
+void
+bulletin_send(const struct bulletin *bulletin, const struct options *options)
+{
+	static bool knows_old_broker;
+	struct control_answer answer = { 0 };
+	char text[PATH_BYTES] = "";
+	FILE *path = fmemopen(text, sizeof(text) - 1, "w");
+
+	if (path == NULL)
+		return;
+	print_path(bulletin, path);
+	fclose(path);
+	tool_mute(true);
+	control_ask(options, "POST", text, false, &answer);
+	tool_mute(false);
+	if (control_is_too_old(&answer) && !knows_old_broker)
+		tool_say("the broker is too old to show the age of the backup; after an upgrade, restart it");
+	knows_old_broker |= control_is_too_old(&answer);
+	control_free(&answer);
+}
