@@ -491,7 +491,7 @@ static const struct option option_table[] = {
 	{ "--checkpoint", "DIR", VERB_RESTORE, REPEATED(add_checkpoint), NULL,
 	    "put a consumer's saved files back into its DIR; may be repeated" },
 	{ "--guard", NULL, VERB_RESTORE, FLAG(guard), NULL,
-	    "only exit with 8 if DATA_DIR has no log and DEST is or holds a backup" },
+	    "restore nothing; fail if DATA_DIR has no log, but DEST has a backup" },
 	{ "--summary", NULL, VERB_CLIENTS, FLAG(summary), NULL,
 	    "one line for each topic and reader's name, the largest lag first" },
 	{ "--watch", NULL, VERB_STATUS, FLAG(watch), NULL, "refresh every 2 seconds, with rates, until interrupted" },
