@@ -61,9 +61,26 @@ a_hanging_upload_shows_progress_and_is_not_repeated_for_a_stop() {
 	[ "$(wc -l <uploads)" -eq 1 ]
 }
 
+passes_ten_minutes_and_has_ended() {
+	move_monotonic $((10 * minute))
+	has_ended "$writer"
+}
+
+a_hanging_upload_does_not_outlast_the_stop() {
+	start_broker
+	PATH=$stand_ins:$PATH dest=rclone:remote:path launch_writer --timeout 1h
+	eventually test -e uploads
+	kill "$writer"
+	await passes_ten_minutes_and_has_ended
+	writer_exits 7
+	logged_once 'has not answered in time for the stop'
+	problems_are stopped unreachable
+}
+
 check a_single_copy_warns_of_a_name_that_looks_remote
 check_if can_obey_modes 'root cannot give up its rights' an_unreadable_configuration_makes_the_backup_late \
     an_unreadable_data_directory_is_named_in_the_status
 check a_file_server_may_show_its_snapshots
 check a_hanging_upload_shows_progress_and_is_not_repeated_for_a_stop
+check a_hanging_upload_does_not_outlast_the_stop
 finish

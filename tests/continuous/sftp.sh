@@ -73,11 +73,51 @@ a_torn_encrypted_piece_is_left_out() {
 	done
 }
 
+# after_first_download COMMAND: a wrapper of rclone runs it in place of the later ones.
+after_first_download() {
+	start_broker
+	put 1 5
+	dest=plain back_up
+	dest=plain back_up
+	dest=rclone::local:plain
+	mkdir bin
+	cat >bin/rclone <<-END
+		#!/bin/sh
+		case \$* in *' copy '*) mkdir downloaded 2>/dev/null || $1 ;; esac
+		exec $(command -v rclone) "\$@"
+	END
+	chmod +x bin/rclone
+	PATH=$PWD/bin:$PATH
+}
+
+a_restore_does_not_wait_for_a_full_disk() {
+	after_first_download '{ echo preallocate: file too big for remaining disk space >&2; exit 1; }'
+	restore 4
+	said 'restored/lock/pieces: .*disk space'
+	has_status 1 said retrying
+}
+
+passes_a_minute_and_has_said() {
+	move_monotonic $minute
+	said "$1"
+}
+
+a_restore_says_that_it_waits_for_a_silent_server() {
+	after_first_download 'until [ -e thawed ]; do sleep 0.1; done'
+	CLOCKHOLD_FILE=$PWD/monotonic LD_PRELOAD=$build/tests/faults/wallclock.so logbroker restore "$dest" restored \
+	    >out 2>command.err &
+	await passes_a_minute_and_has_said 'waiting for the destination'
+	touch thawed
+	wait $!
+	holds 1 5
+}
+
 has_tools() {
 	command -v rclone && ssh-keygen -q -t ed25519 -N '' -f "$scratch/key"
 }
 
 remote_checks+=(a_piece_that_became_short_is_noticed_at_the_stop variables_hide_no_piece_and_no_changed_password)
 [ "${1:-}" != all ] || remote_checks+=("${further_checks[@]}" a_torn_encrypted_piece_is_left_out)
+remote_checks+=(a_restore_does_not_wait_for_a_full_disk a_restore_says_that_it_waits_for_a_silent_server)
 check_if has_tools 'needs rclone and ssh-keygen' "${remote_checks[@]}"
 finish

@@ -20,7 +20,7 @@
 #define RAW_NAME RAW_STEM ".bin"	/* crypt's name for RAW_STEM */
 
 enum { TRANSFERS_MIN = 4, TRANSFERS_FIRST = 8, TRANSFERS_MAX = 32 };
-enum { TRIES = 3, PATIENCE_S = 600, REMINDER_S = 60, PAUSE_MAX_S = 10, PROBE_S = 10 };
+enum { TRIES = 3, PATIENCE_S = 600, REMINDER_S = 60, PAUSE_MAX_S = 10 };
 enum { CRYPT_HEAD_BYTES = 32, CRYPT_BLOCK_BYTES = 65536, CRYPT_TAG_BYTES = 16 };
 
 /* Pieces of one group. */
@@ -286,12 +286,10 @@ enum download_access
 download_probe(const struct remote *remote, const struct label *folder, const struct label *piece, const struct folder *parent)
 {
 	const struct remote_path path = remote_join_path(remote, label_format_group(folder, piece).text, label_format(piece).text);
-	int64_t end_ns = clock_now_ns() + (int64_t)PROBE_S * CLOCK_NS_PER_S;
 
 	if (remote->rclone == NULL)
 		return DOWNLOAD_READABLE;
-	/* A silent server holds each try for a minute, which a stop cannot afford three times. */
-	for (int i = 0; i < TRIES && (i == 0 || !tool_stopped() || clock_now_ns() < end_ns); i++) {
+	for (int i = 0; i < TRIES; i++) {
 		enum rclone_outcome outcome = read_first_byte(path.text);
 
 		if (outcome == RCLONE_GARBLED)

@@ -129,7 +129,8 @@ report_backups(struct search *s, const char *data_dir)
 		tool_say("restore '%s', which has the newest complete point, of %s", newest->name,
 		    label_format_time(newest->time_ms).text);
 	else
-		tool_say("no backup there has a complete point; restore what it has, or move it away to begin anew");
+		tool_say("no backup there has a complete point; if it is encrypted, name the crypt remote. Otherwise restore what "
+		    "it has, or move it away to begin anew");
 	return TOOL_RANGE;
 }
 

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
+#include "common/clock.h"
 #include "worker/storage/file.h"
 
 /*
@@ -22,7 +23,7 @@
  */
 static const char *const command[] = { "rclone", "--ask-password=false", "--retries=1", "--low-level-retries=2", "--contimeout=10s",
 	"--timeout=30s", "--s3-no-check-bucket", "--s3-no-head", "--sftp-disable-hashcheck", "--sftp-shell-type=none" };
-enum { COMMAND_WORDS = sizeof(command) / sizeof(command[0]), ARGUMENTS_MAX = 12, ERRORS_MAX = 8, WATCH_MS = 20 };
+enum { COMMAND_WORDS = sizeof(command) / sizeof(command[0]), ARGUMENTS_MAX = 12, ERRORS_MAX = 8, WATCH_MS = 20, REMINDER_S = 30 };
 
 /* These variables would change what rclone prints, or which files it takes. Each name follows "RCLONE_". */
 static const char *const hidden_variables[] = {
@@ -39,6 +40,7 @@ static const struct {
 	enum rclone_outcome outcome;
 } signs[] = {
 	{ "*no space left on device*", RCLONE_NO_SPACE },
+	{ "*too big for remaining disk space*", RCLONE_NO_SPACE },
 	{ "*disk quota exceeded*", RCLONE_NO_SPACE },
 	{ "*authenticate decrypted block*", RCLONE_GARBLED },
 	{ "*too short to be encrypted*", RCLONE_GARBLED },
@@ -55,6 +57,24 @@ static const struct {
 };
 
 static char message[1024];
+static int64_t stop_limit_ms;	/* 0: none */
+static int64_t stopped_ns;	/* when the signal was first seen */
+
+void
+rclone_limit_stop(int64_t limit_ms)
+{
+	stop_limit_ms = limit_ms;
+}
+
+static bool
+is_stop_overdue(void)
+{
+	if (stop_limit_ms == 0 || !tool_stopped())
+		return false;
+	if (stopped_ns == 0)
+		stopped_ns = clock_now_ns();
+	return (clock_now_ns() - stopped_ns) / CLOCK_NS_PER_MS >= stop_limit_ms;
+}
 
 const char *
 rclone_explain(void)
@@ -179,14 +199,21 @@ count_errors(FILE *errors)
 
 /* Returns when the child has ended, or has got the signal to end. Leaves its status for waitpid. */
 static void
-end_after_errors(pid_t pid, FILE *errors)
+watch_child(pid_t pid, FILE *errors, bool has_list)
 {
+	int64_t began_ns = clock_now_ns(), reminder_s = REMINDER_S;
 	siginfo_t child = { 0 };
 
 	while (waitid(P_PID, (id_t)pid, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid == 0) {
-		if (count_errors(errors) >= ERRORS_MAX) {
-			kill(pid, SIGTERM);
+		int64_t elapsed_s = (clock_now_ns() - began_ns) / CLOCK_NS_PER_S;
+
+		if (is_stop_overdue() || (has_list && count_errors(errors) >= ERRORS_MAX)) {
+			kill(pid, is_stop_overdue() ? SIGKILL : SIGTERM);
 			return;
+		}
+		if (has_list && elapsed_s >= reminder_s) {
+			tool_say("waiting for the destination: this download has taken %d s so far", (int)elapsed_s);
+			reminder_s = elapsed_s + REMINDER_S;
 		}
 		poll(NULL, 0, WATCH_MS);
 	}
@@ -220,7 +247,10 @@ await_exit(pid_t pid, FILE *errors)
 		snprintf(message, sizeof(message), "rclone ended without a message");
 	if (WIFEXITED(status) || count_errors(errors) >= ERRORS_MAX)
 		return sort_outcome(WIFEXITED(status) ? WEXITSTATUS(status) : -1);
-	snprintf(message, sizeof(message), "rclone was ended by signal %d", WTERMSIG(status));
+	if (is_stop_overdue())
+		snprintf(message, sizeof(message), "the destination has not answered in time for the stop");
+	else
+		snprintf(message, sizeof(message), "rclone was ended by signal %d", WTERMSIG(status));
 	return RCLONE_NOT_RUN;
 }
 
@@ -236,8 +266,8 @@ rclone_run(const char *const *arguments, FILE *list, FILE *output)
 	pid = list != NULL && (fflush(list) != 0 || lseek(fileno(list), 0, SEEK_SET) == -1) ? -1 : rclone_fork();
 	if (pid == 0)
 		execute_command(arguments, (FILE *[]){ list, output, errors });
-	if (pid != -1 && list != NULL)
-		end_after_errors(pid, errors);
+	if (pid != -1)
+		watch_child(pid, errors, list != NULL);
 	outcome = pid == -1 ? note_failure() : await_exit(pid, errors);
 	fclose(errors);
 	if (output != NULL)

@@ -19,8 +19,12 @@ enum rclone_outcome {
 /*
  * Runs one command with up to 12 `arguments`, which end with NULL. `list` and `output` are files or NULL; `output` is rewound.
  * A command that works through a `list` is ended after a few errors, because in an outage each file would take seconds to fail.
+ * While it runs, a line is logged twice a minute.
  */
 enum rclone_outcome rclone_run(const char *const *arguments, FILE *list, FILE *output);
+
+/* From now on, rclone may run for only this long after a signal to stop. A silent server can hold one command for minutes. */
+void rclone_limit_stop(int64_t limit_ms);
 
 /* Returns why the last command has failed, in one line. */
 const char *rclone_explain(void);

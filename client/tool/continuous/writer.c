@@ -12,6 +12,7 @@
 
 #include "client/tool/continuous/bulletin.h"
 #include "client/tool/continuous/expiry.h"
+#include "client/tool/continuous/rclone.h"
 #include "client/tool/continuous/round.h"
 #include "client/tool/continuous/upload.h"
 #include "client/tool/verb.h"
@@ -20,6 +21,8 @@
 #define NO_EVENT BACKUP_PROBLEM_COUNT
 
 enum { PATIENCE_MS = 60000, WEEK_MS = 7 * STATE_DAY_MS, DAMAGE_PAUSE_ROUNDS = 60, LAST_ROUNDS = 3 };
+/* After --timeout, the last upload and the audit get this long. With the default, that fits the 90 s of the unit. */
+enum { STOP_GRACE_MS = 50000 };
 
 /* Times are those of state_now_ms. */
 struct writer {
@@ -448,6 +451,7 @@ run_writer(struct writer *w)
 	if (w->options->keep_ms < STATE_HOUR_MS)
 		tool_say("with this --keep, a full copy begins every %" PRId64 " s; for a month, write 30d",
 		    w->options->keep_ms / 1000);
+	rclone_limit_stop((int64_t)w->options->timeout_ms + STOP_GRACE_MS);
 	result = run_rounds(w);
 	expiry_collect(&w->expiry, &w->state, true);
 	if (result != TOOL_USAGE)
