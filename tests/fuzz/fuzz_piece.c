@@ -83,7 +83,7 @@ check_result(struct rebuild *rebuild)
 		rebuild->files.files[i].mode |= S_IRWXU;
 	}
 	require(folder_open(&positions, &top, "positions", O_CREAT) == TOOL_DONE);
-	positions_write(&rebuild->files, &positions);
+	positions_write(&rebuild->files, NULL, &positions);
 	folder_close(&positions);
 }
 
