@@ -50,7 +50,7 @@ def start_writer(site: Site, pieces: int = 1, records: int = 10, dest: str = "")
 
 def store_backup(site: Site, pieces: int = 3, records: int = 10) -> list[str]:
     """Returns the keys of the pieces. It starts rclone only once."""
-    expect_status(start_writer(site, pieces, records, "local").stop(), 0)
+    start_writer(site, pieces, records, "local").kill()  # A last round may send one more piece, with an index.
     site.run("rclone", "copy", "--s3-no-check-bucket", "local", site.dest.removeprefix("rclone:"))
     assert len(site.list_pieces()) == pieces
     return site.list_pieces()
