@@ -43,14 +43,14 @@ def row(modes: list[str], **variants: object) -> Callable[[Check], Check]:
 def start_writer(site: Site, pieces: int = 1, records: int = 10, dest: str = "") -> Program:
     site.produce(records)
     writer = site.launch_writer(dest)
-    writer.catch_up()
+    writer.await_line("is up to date")  # A round without records may send a piece too, with an index.
     site.send(writer, pieces - 1, records)
     return writer
 
 
 def store_backup(site: Site, pieces: int = 3, records: int = 10) -> list[str]:
     """Returns the keys of the pieces. It starts rclone only once."""
-    start_writer(site, pieces, records, "local").kill()  # A last round may send one more piece, with an index.
+    start_writer(site, pieces, records, "local").kill()
     site.run("rclone", "copy", "--s3-no-check-bucket", "local", site.dest.removeprefix("rclone:"))
     assert len(site.list_pieces()) == pieces
     return site.list_pieces()
