@@ -48,6 +48,12 @@ run_guard() {
 	set_owners
 	found=$(logbroker restore --guard "$root" $data)
 	status=$?
+	if [ $status = 0 ] && [ "$root" != /backup ]; then
+		root=/backup
+		found=$(logbroker restore --guard $root $data)
+		status=$?
+		[ $status != 8 ] || say 'Only ./backup has a backup. To restore it, first remove BACKUP_ROOT from the file .env.'
+	fi
 	[ $status != 0 ] || exec touch $mark
 	rm -f $mark
 	if [ $status = 8 ]; then
@@ -74,7 +80,8 @@ run_restore() {
 	logbroker restore --checkpoint /positions "$@" "$destination" $data
 	status=$?
 	case $status in
-	0 | 7) ;;
+	0) ;;
+	7) say 'This point lacks something. Before you go on, see status 7 under "If the restore fails" in logbroker-backup(7).' ;;
 	9) say 'Run "docker compose stop", and repeat the restore.'; exit 9 ;;
 	*) say 'Nothing is restored. See "The way back" in logbroker-containers(7).'; exit $status ;;
 	esac
@@ -91,23 +98,30 @@ run_broker() {
 	exec logsupervisor -f /etc/logbroker/broker.ini
 }
 
-# A restart cannot fix a refusal, so the container then stays up, and is unhealthy.
+# A restart cannot fix a refusal, so the container stays up, and is unhealthy.
+refuse_backup() {
+	say "No backup is running. $1" 'Then run "docker compose up -d".'
+	touch $refused
+	pause infinity
+}
+
 run_backup() {
 	destination=$(locate "$name")
 	rm -f $refused
+	# The guard looks only directly below the root.
+	case $name in
+	*/*) refuse_backup 'In the file .env, set BACKUP_NAME to a name without a slash.' ;;
+	esac
 	logbroker backup --continuous --state "/state/$(echo "$destination" | tr / _)" --checkpoint /positions "$destination" &
 	writer=$!
 	trap 'kill $writer; wait $writer; exit $?' TERM INT
 	wait $writer
 	status=$?
 	case $status in
-	2) say 'There is no backup. Correct the file .env, and run "docker compose up -d".' ;;
-	6 | 8) say "There is no backup. In the file .env, set BACKUP_NAME to a name that you have never used, in place of $name." \
-	    'Then run "docker compose up -d".' ;;
-	*) exit $status ;;
+	2) refuse_backup 'Correct the file .env.' ;;
+	6 | 8) refuse_backup "In the file .env, set BACKUP_NAME to a name that you have never used, in place of $name." ;;
 	esac
-	touch $refused
-	pause infinity
+	exit $status
 }
 
 # The backup is healthy once it has reported, and while it is not overdue.

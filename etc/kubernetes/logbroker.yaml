@@ -125,6 +125,7 @@ spec:
               done
           env:
             # After a restore, or after the loss of the volume "state", choose a name that you have never used.
+            # It must have no slash, or the guard does not find the backup.
             - {name: BACKUP_NAME, value: first}
             - {name: RCLONE_CONFIG, value: /keys/rclone.conf}
           volumeMounts:

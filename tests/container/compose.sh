@@ -245,6 +245,22 @@ the_name_is_never_changed_and_broker_ini_differs() {
 	backup_asks_for_a_new_name
 }
 
+# /state is an empty destination here, like a new bucket.
+the_guard_misses_no_backup_after_an_edit_of_the_env_file() {
+	local name
+	name=$(print_name)
+	echo BACKUP_NAME=shop/first >>.env
+	docker compose up -d
+	await logged backup 'without a slash'
+	await fails is_healthy backup
+	docker compose down -v
+	echo BACKUP_ROOT=/state >>.env
+	guard_refuses "$name"
+	logged guard 'remove BACKUP_ROOT'
+	sed -i /BACKUP_ROOT/d .env
+	go_back "$name"
+}
+
 the_containers_restart_in_any_order() {
 	local order service repeats
 	repeats=$(count_repeats)
@@ -494,6 +510,7 @@ check_all() {
 	check the_state_is_lost_alone
 	check the_name_is_changed_too_early
 	check the_name_is_never_changed_and_broker_ini_differs
+	check the_guard_misses_no_backup_after_an_edit_of_the_env_file
 	check the_containers_restart_in_any_order
 	check an_overdue_backup_is_unhealthy
 	check seek_and_repair_work
