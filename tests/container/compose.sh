@@ -39,6 +39,7 @@ fails() {
 }
 
 docker() {
+	echo "$SECONDS s: docker $*" >&3
 	[ "$1" = compose ] || { podman "$@"; return; }
 	[[ $2 != up && $2 != down ]] || save_output
 	timeout --foreground 20m docker-compose --progress quiet "${@:2}"
@@ -269,7 +270,7 @@ the_containers_restart_in_any_order() {
 		for service in $order; do podman start "logbroker-$service-1"; done
 		all_is_well
 	done
-	docker compose restart
+	docker compose restart -t 90
 	all_is_well
 	[ "$(count_repeats)" = "$repeats" ]
 }
@@ -300,7 +301,7 @@ seek_and_repair_work() {
 
 # the_drill_restores_each_record ROOT
 the_drill_restores_each_record() {
-	docker compose restart backup
+	docker compose restart -t 90 backup
 	follow /drill/data "s|rclone:vault:first|$1$(print_name)|"
 	said "events/0: start 0, end $(wc -l <"$work/ledger"),"
 	said WATERMARK
@@ -532,6 +533,7 @@ rm -rf "$work"
 remove_all
 trap remove_all EXIT
 umask 022
+exec 3>&1
 mkdir -p "$work/tree" && ip address replace $bucket/32 dev lo || exit
 tar -C "$top" --exclude={./.git,./build,./build-*,node_modules,./etc/compose/{.env,backup,app,compose.override.yaml}} -c . |
     tar -C "$work/tree" -x && cd "$work/tree/etc/compose" || exit
