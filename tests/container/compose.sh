@@ -234,7 +234,8 @@ the_name_is_changed_too_early() {
 	said 'usage: .* restore NAME'
 	try docker compose run --rm restore "$(print_name)"
 	said 'Nothing is restored'
-	go_back "$name" /BACKUP_NAME/d
+	# podman would wait in "stop" for the containers that "up" has attached and not started.
+	go_back "$name" '/BACKUP_NAME/d; /compose stop/d'
 }
 
 the_name_is_never_changed_and_broker_ini_differs() {
@@ -250,6 +251,8 @@ the_name_is_never_changed_and_broker_ini_differs() {
 the_guard_misses_no_backup_after_an_edit_of_the_env_file() {
 	local name
 	name=$(print_name)
+	# "up" may replace the broker before the backup, whose last round then fails.
+	docker compose stop
 	echo BACKUP_NAME=shop/first >>.env
 	docker compose up -d
 	await logged backup 'without a slash'
