@@ -28,11 +28,14 @@ START_TEST(followers_get_the_records_of_another_process_across_a_leader_change)
 }
 END_TEST
 
-/* The first record travels alone, and the rest is refused for a while. */
+/*
+ * The first record travels alone, and the rest is refused for a while. Unlike Kafka, the mock would store a third request that
+ * overtakes the refused one.
+ */
 START_TEST(a_follower_gets_the_first_batch_whole)
 {
 	struct wire_record records[] = { { "a", 1 }, { "b", 1 }, { "c", 1 } };
-	int fd = serve_start("-Xretry.backoff.ms=500"), follower = serve_connect();
+	int fd = serve_start_with("-Xretry.backoff.ms=500", "-Xmax.in.flight=1"), follower = serve_connect();
 
 	serve_send_fetch(follower, 0);
 	rd_kafka_mock_push_request_errors(cluster, KAFKA_PRODUCE, 2, 0, RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS);
