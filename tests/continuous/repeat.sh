@@ -28,8 +28,8 @@ prepare() {
 
 # at CALL COMMAND: restores with tests/faults/interrupt_preload.c.
 at() {
-	INTERRUPT_AT=$1 INTERRUPT_WITH=$2 LD_PRELOAD=$build/tests/faults/interrupt.so \
-	    ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0 "${launcher[@]}" logbroker "${command[@]}" >out 2>first.err
+	"${launcher[@]}" env INTERRUPT_AT="$1" INTERRUPT_WITH="$2" LD_PRELOAD="$build/tests/faults/interrupt.so" \
+	    ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0" logbroker "${command[@]}" >out 2>first.err
 }
 
 kill_at() {
