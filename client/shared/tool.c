@@ -2,6 +2,7 @@
 
 #include <sys/eventfd.h>
 
+#include <ctype.h>
 #include <errno.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -71,6 +72,14 @@ void
 tool_mute(bool mute)
 {
 	muted = mute;
+}
+
+void
+tool_mask_controls(char *text)
+{
+	for (char *p = text; *p != '\0'; p++)
+		if (iscntrl((unsigned char)*p))
+			*p = '?';
 }
 
 const char *

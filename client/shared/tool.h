@@ -33,6 +33,8 @@ void tool_mute(bool mute);
 /* Shows a line on stderr if that is a terminal, a few times a second at most. The next line or message replaces it. */
 void tool_show_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void tool_clear_progress(void);
+/* Replaces each control character with "?", so that a name from outside stays text in a message. */
+void tool_mask_controls(char *text);
 const char *tool_plural(int64_t count);	/* "s", or "" for 1 */
 
 /* Like strerror, followed by the usual remedy if there is one. For the end of a message; valid until the next call. */

@@ -1,7 +1,6 @@
 /* See folder.h. */
 #include "client/tool/backup/folder.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -161,9 +160,7 @@ folder_refuse_entry(const struct folder *folder, const char *name, const char *a
 	char shown[2 * NAME_MAX];
 
 	snprintf(shown, sizeof(shown), "%.*s", (int)sizeof(shown) - 1, name);
-	for (char *p = shown; *p != '\0'; p++)
-		if (iscntrl((unsigned char)*p))
-			*p = '?';
+	tool_mask_controls(shown);
 	tool_say("%s is not empty%.*s: it has '%s'%s", folder->path, clause, advice, shown, advice + clause);
 	return TOOL_USAGE;
 }

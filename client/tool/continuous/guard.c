@@ -1,7 +1,6 @@
 /* See guard.h. It looks at every destination, because a mistyped or changed name would look like a first start. */
 #include "client/tool/continuous/guard.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -77,9 +76,7 @@ add_backup(struct search *s, const char *name, int64_t time_ms)
 	found = &s->backups[s->count++];
 	found->time_ms = time_ms;
 	snprintf(found->name, sizeof(found->name), "%s", name);
-	for (char *p = found->name; *p != '\0'; p++)
-		if (iscntrl((unsigned char)*p))
-			*p = '?';
+	tool_mask_controls(found->name);
 	return TOOL_DONE;
 }
 

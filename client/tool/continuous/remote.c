@@ -1,7 +1,6 @@
 /* See remote.h. */
 #include "client/tool/continuous/remote.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -108,9 +107,7 @@ note_other(struct labels *labels, const char *name)
 	if (is_system_name(name))
 		return;
 	snprintf(labels->other.text, sizeof(labels->other.text), "%s", name);
-	for (char *p = labels->other.text; *p != '\0'; p++)
-		if (iscntrl((unsigned char)*p))
-			*p = '?';
+	tool_mask_controls(labels->other.text);
 }
 
 /* Returns 0, or -1 with errno, as the next functions do. */

@@ -1,7 +1,6 @@
 /* See trouble.h. */
 #include "client/tool/continuous/trouble.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
@@ -71,9 +70,7 @@ trouble_log_lines(const char *prefix, const char *lines, const char *known)
 		    (known != NULL && has_line(known, strlen(known), line, length)))
 			continue;
 		snprintf(text, sizeof(text), "%.*s", (int)length - 1, line);
-		for (char *p = text; *p != '\0'; p++)
-			if (iscntrl((unsigned char)*p))
-				*p = '?';
+		tool_mask_controls(text);
 		tool_say("%s%s", prefix, text);
 	}
 }
