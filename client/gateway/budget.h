@@ -1,4 +1,10 @@
-/* Counts the memory of the links' connections against buffer_bytes, and sizes their answers to fit. */
+/*
+ * Counts the memory of the links' connections against buffer_bytes, and sizes their answers to fit.
+ *
+ * When the links hold a quarter of buffer_bytes, large POSTs share links. When they hold an eighth, reads of large records share
+ * links, and other reads get answers of about 64 KiB. Appends count toward that eighth, and so does 1 MiB for each busy followed
+ * partition. While 16 partitions of a worker are being read, further ones get answers of about 256 KiB.
+ */
 #ifndef GATEWAY_BUDGET_H
 #define GATEWAY_BUDGET_H
 

@@ -1,4 +1,13 @@
-/* Chooses the link for an append or a read, among those of its group. HACKING lists the limits. It opens no connection. */
+/*
+ * Chooses the link for an append or a read, among those of its group. It opens no connection.
+ *
+ * The links after each group's first may take a quarter of max_connections. Extra links may take another eighth, up to 128.
+ * They serve the reads that already have 32 links to a worker, and the reads of large records that have one. budget.h limits
+ * the memory of all links.
+ *
+ * A read of a whole topic first checks its position in each partition. The checks of eight partitions share a link, or of more
+ * in a topic with over 64. Followers have their own links for checks; see cursor_choose_tag.
+ */
 #ifndef GATEWAY_POOL_H
 #define GATEWAY_POOL_H
 
