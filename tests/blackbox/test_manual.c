@@ -608,7 +608,7 @@ compare_synopsis(const char *name)
 START_TEST(manual_has_the_options_of_each_verb)
 {
 	int count = compare_synopsis("logbroker.1") + compare_synopsis("logbroker-repair.1") +
-	    compare_synopsis("logbroker-performance.7");
+	    compare_synopsis("logbroker-backup.1") + compare_synopsis("logbroker-performance.7");
 
 	ck_assert_int_eq(count, count_verbs());
 }
@@ -815,7 +815,8 @@ START_TEST(manual_examples_of_the_tool_work)
 	broker_start(&broker, &(struct broker_config){ .topics = "events = 2\norders = 4\ncopy = 1\nimages = 1\n" });
 	set_up_files();
 	ck_assert_int_ge(run_tool_examples("logbroker.1", "restored"), 11);
-	ck_assert_int_ge(run_tool_examples("logbroker-repair.1", "restored-again"), 4);
+	ck_assert_int_ge(run_tool_examples("logbroker-repair.1", "restored"), 2);
+	ck_assert_int_ge(run_tool_examples("logbroker-backup.1", "restored-again"), 2);
 	broker.workers_may_die = true;	/* examples may restart them */
 	broker_stop(&broker);
 	broker_end(&broker);

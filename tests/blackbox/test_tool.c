@@ -319,6 +319,7 @@ START_TEST(manual_has_exactly_the_options_that_the_program_knows)
 
 	options_of_program(program, sizeof program);
 	options_of_manual("../man/logbroker.1", manual, sizeof manual);
+	options_of_manual("../man/logbroker-backup.1", manual, sizeof manual);
 	options_of_manual("../man/logbroker-repair.1", manual, sizeof manual);
 	options_of_manual("../man/logbroker-performance.7", manual, sizeof manual);
 	ck_assert_ptr_nonnull(strstr(program, " --on-gap "));
