@@ -60,6 +60,24 @@ the_guard_names_the_backup_with_the_newest_complete_point() {
 	said 'no backup there has a complete point'
 }
 
+# The writer of "second" can never read its consumer, so all its points are late.
+the_guard_warns_if_another_backup_has_a_newer_point() {
+	mkdir root
+	start_broker
+	put 1 5
+	dest=root/first back_up
+	guard 8
+	has_status 1 said warning
+	rm -r state
+	put 6 10
+	dest=root/second launch_writer --checkpoint missing
+	logs 'late: '
+	stop_writer 7
+	guard 8
+	said "restore 'first'"
+	said "warning: 'second' has a newer point, of $(time_of "$(printf '%s\n' root/second/*/*/* | tail -n 1)")"
+}
+
 the_guard_fails_if_it_cannot_tell() {
 	mkdir -p root bin
 	guard 2 missing
@@ -262,6 +280,7 @@ the_guard_takes_no_option_of_a_restore() {
 check the_guard_passes_a_first_start_and_creates_nothing
 check the_guard_passes_a_log_without_asking_the_destination
 check the_guard_names_the_backup_with_the_newest_complete_point
+check the_guard_warns_if_another_backup_has_a_newer_point
 check the_guard_fails_if_it_cannot_tell
 check the_guard_takes_only_a_partition_for_a_log
 check the_guard_follows_a_link_and_fails_if_its_disk_is_away

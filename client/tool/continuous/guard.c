@@ -20,6 +20,7 @@ enum { UNFINISHED = -1, SINGLE_COPY = -2 };
 struct found {
 	char name[NAME_MAX + 1];
 	int64_t time_ms;	/* of its newest complete point, UNFINISHED or SINGLE_COPY */
+	int64_t any_ms;		/* of its last point of any kind, or -1 */
 };
 
 struct search {
@@ -65,7 +66,7 @@ look_for_log(const char *data_dir, bool *has_log)
 /* ---- the destinations ---- */
 
 static int
-add_backup(struct search *s, const char *name, int64_t time_ms)
+add_backup(struct search *s, const char *name, int64_t time_ms, int64_t any_ms)
 {
 	struct found *found;
 
@@ -75,6 +76,7 @@ add_backup(struct search *s, const char *name, int64_t time_ms)
 	}
 	found = &s->backups[s->count++];
 	found->time_ms = time_ms;
+	found->any_ms = any_ms;
 	snprintf(found->name, sizeof(found->name), "%s", name);
 	tool_mask_controls(found->name);
 	return TOOL_DONE;
@@ -88,13 +90,13 @@ inspect_directory(const char *name, void *context)
 	const struct remote_path path = remote_join_path(&s->root, name, "");
 	const struct remote remote = { path.text, s->root.rclone == NULL ? NULL : path.text };
 	struct labels folders = { 0 };
-	int64_t time_ms = SINGLE_COPY;
+	int64_t time_ms = SINGLE_COPY, any_ms = -1;
 	int result = remote_list(&remote, NULL, &folders);
 
 	if (result == TOOL_DONE && folders.count > 0)
-		result = points_find_newest(&remote, &folders, &time_ms);
+		result = points_find_newest(&remote, &folders, &time_ms, &any_ms);
 	if (result == TOOL_DONE && (folders.count > 0 || remote_is_single_copy(&remote)))
-		result = add_backup(s, *name == '\0' ? "." : name, time_ms);
+		result = add_backup(s, *name == '\0' ? "." : name, time_ms, any_ms);
 	free(folders.items);
 	return result;
 }
@@ -107,6 +109,16 @@ compare_newest_first(const void *a, const void *b)
 	if (x->time_ms != y->time_ms)
 		return x->time_ms > y->time_ms ? -1 : 1;
 	return strcmp(x->name, y->name);
+}
+
+/* A writer that could never read a --checkpoint has only late points, although they have all records. */
+static void
+warn_of_newer_points(const struct search *s, int64_t time_ms)
+{
+	for (const struct found *b = s->backups; b < s->backups + s->count; b++)
+		if (b->any_ms > time_ms)
+			tool_say("warning: '%s' has a newer point, of %s, which is late or follows a missing piece; run logbroker "
+			    "restore --list on it before you choose", b->name, label_format_time(b->any_ms).text);
 }
 
 static int
@@ -122,12 +134,14 @@ report_backups(struct search *s, const char *data_dir)
 	}
 	fflush(stdout);
 	tool_say("%s has no log, but %s has a backup; an empty broker would give out its offsets again", data_dir, s->root.name);
-	if (newest->time_ms >= 0)
+	if (newest->time_ms >= 0) {
 		tool_say("restore '%s', which has the newest complete point, of %s", newest->name,
 		    label_format_time(newest->time_ms).text);
-	else
+		warn_of_newer_points(s, newest->time_ms);
+	} else {
 		tool_say("no backup there has a complete point; if it is encrypted, name the crypt remote. Otherwise restore what "
 		    "it has, or move it away to begin anew");
+	}
 	return TOOL_RANGE;
 }
 

@@ -180,12 +180,12 @@ points_choose(const struct remote *remote, const struct labels *folders, const s
 }
 
 int
-points_find_newest(const struct remote *remote, const struct labels *folders, int64_t *time_ms)
+points_find_newest(const struct remote *remote, const struct labels *folders, int64_t *time_ms, int64_t *any_ms)
 {
 	struct labels pieces = { 0 };
 	int result = TOOL_DONE;
 
-	*time_ms = -1;
+	*time_ms = *any_ms = -1;
 	for (size_t i = folders->count; i > 0 && result == TOOL_DONE && *time_ms == -1; i--) {
 		int64_t gap;
 
@@ -194,6 +194,9 @@ points_find_newest(const struct remote *remote, const struct labels *folders, in
 		for (size_t k = 0; k < pieces.count && pieces.items[k].number < gap; k++)
 			if (pieces.items[k].kind == LABEL_POINT)
 				*time_ms = pieces.items[k].time_ms;
+		for (size_t k = pieces.count; k > 0 && *any_ms == -1; k--)
+			if (label_is_point(&pieces.items[k - 1]))
+				*any_ms = pieces.items[k - 1].time_ms;
 	}
 	free(pieces.items);
 	return result;
