@@ -218,6 +218,16 @@ folder_visit(int fd, int (*visit)(int fd, const char *name, void *context), void
 	return error == 0 ? 0 : -1;
 }
 
+int
+folder_visit_path(int at_fd, const char *path, int (*visit)(int fd, const char *name, void *context), void *context)
+{
+	int fd = openat(at_fd, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd == -1)
+		return errno == ENOENT ? 0 : -1;
+	return file_close(fd, folder_visit(fd, visit, context));
+}
+
 static int
 remove_entry(int fd, const char *name, void *unused)
 {

@@ -46,10 +46,11 @@ int folder_expect_empty(const struct folder *folder, const char *allowed, const 
 bool folder_is_inside(const char *path, const char *directory);
 
 /*
- * These two return 0, or -1 with errno, and print nothing. folder_visit calls `visit` for each entry in order, until that
- * fails in the same way. folder_remove_tree follows no link, and accepts a missing name.
+ * These three return 0, or -1 with errno, and print nothing. folder_visit calls `visit` for each entry in order, until that
+ * fails in the same way. The other two accept a missing name, and folder_remove_tree follows no link.
  */
 int folder_visit(int fd, int (*visit)(int fd, const char *name, void *context), void *context);
+int folder_visit_path(int at_fd, const char *path, int (*visit)(int fd, const char *name, void *context), void *context);
 int folder_remove_tree(int at_fd, const char *name);
 
 /* Like segment_write, but flushes each MiB. One large flush would hold up the broker's forced writes on the same disk. */

@@ -55,9 +55,7 @@ note_log(int at_fd, const char *name, void *has_log)
 static int
 look_for_log(const char *data_dir, bool *has_log)
 {
-	int fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-	if (fd == -1 ? errno == ENOENT : file_close(fd, folder_visit(fd, note_log, has_log)) == 0)
+	if (folder_visit_path(AT_FDCWD, data_dir, note_log, has_log) == 0)
 		return TOOL_DONE;
 	tool_say("cannot look for logs in %s: %s", data_dir, tool_explain(errno));
 	return TOOL_INTERNAL;

@@ -44,9 +44,7 @@ probe_entry(int at_fd, const char *name, void *context)
 static int
 refuse_running_consumer(const char *directory)
 {
-	int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-	if (fd == -1 ? errno == ENOENT : file_close(fd, folder_visit(fd, probe_entry, (void *)directory)) == 0)
+	if (folder_visit_path(AT_FDCWD, directory, probe_entry, (void *)directory) == 0)
 		return TOOL_DONE;
 	if (errno == EWOULDBLOCK) {
 		tool_say("--checkpoint %s: a consumer is running there; stop it, and run this command again", directory);

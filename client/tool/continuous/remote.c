@@ -131,8 +131,6 @@ add_entry(const struct scanning *s, const char *name, int64_t bytes)
 	return 0;
 }
 
-static int list_directory(int at_fd, const char *path, struct scanning *s);
-
 static int
 add_file(int fd, const char *name, void *context)
 {
@@ -141,21 +139,11 @@ add_file(int fd, const char *name, void *context)
 
 	if (s.folder != NULL && s.group == NULL && number_parse(name, INT64_MAX) != -1) {
 		s.group = name;
-		return list_directory(fd, name, &s);
+		return folder_visit_path(fd, name, add_file, &s);
 	}
 	if (fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) == -1)
 		return errno == ENOENT ? 0 : -1;
 	return add_entry(&s, name, st.st_size);
-}
-
-static int
-list_directory(int at_fd, const char *path, struct scanning *s)
-{
-	int fd = openat(at_fd, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-	if (fd == -1)
-		return errno == ENOENT ? 0 : -1;
-	return file_close(fd, folder_visit(fd, add_file, s));
 }
 
 /* A line is SIZE;NAME or SIZE;GROUP/NAME. A directory's name ends with a slash. */
@@ -215,7 +203,7 @@ add_listing(const struct remote *remote, const char *directory, struct scanning 
 
 	if (remote->rclone != NULL)
 		return list_with_rclone(path.text, s);
-	if (list_directory(AT_FDCWD, path.text, s) == 0)
+	if (folder_visit_path(AT_FDCWD, path.text, add_file, s) == 0)
 		return TOOL_DONE;
 	tool_say("cannot list %s: %s", path.text, tool_explain(errno));
 	return TOOL_UNREACHABLE;
