@@ -112,6 +112,7 @@ EXEMPT = {
     Session("logbroker-kafka.8", "while logbroker-kafka status"): "waits for a lag of 0, and reads no record",
     Session("logbroker-kafka.8", "logbroker-kafka mirror"): "needs Kafka; tests/kafka has the mirror's mishaps",
     Display("logbroker-kafka.8", "proxy_pass"): "needs Kafka; tests/kafka/real/machines.sh has its mishaps",
+    Display("logbroker-kafka.8", "upstream logbroker"): "needs Kafka; tests/kafka/real/machines.sh has its mishaps",
     Display("logbroker-operations.7", "alert: EventsJobLate"): "rules, which tests/alerts/run.sh gives to Prometheus",
     Display("logbroker-operations.7", "alert: MailerLate"): "rules, which tests/alerts/run.sh gives to Prometheus",
     Display("logbroker-protocol.7", "for each byte"): "the definition of a hash",
