@@ -29,18 +29,26 @@ send_fetch(const struct follower *follower, int hold_ms)
 	io_send(follower->fd, request.data, request.length);
 }
 
+/* Returns the number of records in the answer. */
+static int64_t
+fetch_again(struct follower *follower)
+{
+	const uint8_t *frame = raw_check_answer(io_receive_frame(follower->fd, 1));
+	int64_t records = (4 + wire_get_i32(frame) - FETCH_HEADER_BYTES) / (RECORD_BYTES + RECORD_HEADER_BYTES);
+
+	follower->offset += records;
+	send_fetch(follower, HOLD_MS);
+	return records;
+}
+
 /* The latency of an answer is the age of its first record. */
 static void
 receive_records(struct follower *follower)
 {
-	const uint8_t *frame = raw_check_answer(io_receive_frame(follower->fd, 1));
-	int64_t records = (4 + wire_get_i32(frame) - FETCH_HEADER_BYTES) / (RECORD_BYTES + RECORD_HEADER_BYTES);
 	int64_t elapsed_us = wire_now_us() - start_us;
 
-	tally_add_records(&tally, elapsed_us * 1000, records, 0);
 	tally_add_latency(&tally, (elapsed_us - follower->offset * INTERVAL_US) * 1000);
-	follower->offset += records;
-	send_fetch(follower, HOLD_MS);
+	tally_add_records(&tally, elapsed_us * 1000, fetch_again(follower), 0);
 }
 
 static void
@@ -73,15 +81,15 @@ check_count(long count)
 		errx(1, "use at most %d followers", FOLLOWERS_MAX);
 }
 
-void
-followers_run(const long *arguments)
+/* Returns the epoll descriptor that watches the followers. */
+static int
+open_followers(long port, long count)
 {
-	static struct epoll_event events[FOLLOWERS_MAX];
-	int epoll_fd = epoll_create1(0), producer = io_connect(arguments[1]), timer;
+	int epoll_fd = epoll_create1(0);
 
-	check_count(arguments[2]);
-	for (int i = 0; i < arguments[2]; i++) {
-		followers[i].fd = io_connect(arguments[1]);
+	check_count(count);
+	for (int i = 0; i < count; i++) {
+		followers[i].fd = io_connect(port);
 		/* An answer shows that the broker has accepted the connection. */
 		send_fetch(&followers[i], 0);
 		if (4 + wire_get_i32(raw_check_answer(io_receive_frame(followers[i].fd, 1))) != FETCH_HEADER_BYTES)
@@ -89,6 +97,31 @@ followers_run(const long *arguments)
 		io_watch(epoll_fd, followers[i].fd, i);
 		send_fetch(&followers[i], HOLD_MS);
 	}
+	return epoll_fd;
+}
+
+/* The followers alone, for another producer. Prints "ready", and follows until a signal arrives. */
+void
+followers_crowd(const long *arguments)
+{
+	static struct epoll_event events[FOLLOWERS_MAX];
+	int epoll_fd = open_followers(arguments[0], arguments[1]);
+
+	puts("ready");
+	for (;;) {
+		int ready = io_wait(epoll_fd, events, FOLLOWERS_MAX);
+
+		for (int i = 0; i < ready; i++)
+			fetch_again(&followers[events[i].data.fd]);
+	}
+}
+
+void
+followers_run(const long *arguments)
+{
+	static struct epoll_event events[FOLLOWERS_MAX];
+	int producer = io_connect(arguments[1]), epoll_fd = open_followers(arguments[1], arguments[2]), timer;
+
 	start_us = wire_now_us();
 	timer = start_timer();
 	io_watch(epoll_fd, timer, TIMER_TAG);

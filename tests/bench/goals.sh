@@ -12,6 +12,8 @@
 . "$(dirname "$0")/clients_node.sh"
 # shellcheck source=tests/bench/day.sh
 . "$(dirname "$0")/day.sh"
+# shellcheck source=tests/bench/delivery.sh
+. "$(dirname "$0")/delivery.sh"
 # shellcheck source=tests/bench/http.sh
 . "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/libraries.sh
@@ -400,7 +402,7 @@ elif [ -z "${BENCH_ROWS:-}" ]; then
 	echo 'bench: the rows cloud_* and day_* are left out; they need root, /dev/fuse and a loop device' >&2
 fi
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
-read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers replay sequence random start \
+read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers delivery replay sequence random start \
     backup clients crash times modes P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $placement_rows $http_rows}"
 check_settings "${rows[@]}"
 make_scratch

@@ -7,8 +7,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
+#include <sysexits.h>
 #include <time.h>
 #include <unistd.h>
+
+long
+io_parse_number(const char *text)
+{
+	char *end;
+	long number = strtol(text, &end, 10);
+
+	if (end == text || *end != '\0' || number < 0 || number > INT32_MAX)
+		errx(EX_USAGE, "'%s' is not a number from 0 to %d", text, INT32_MAX);
+	return number;
+}
 
 int
 io_listen(int *port)

@@ -1,9 +1,7 @@
 /* The command line of the probe. */
 #include "tests/bench/probe.h"
 
-#include <err.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
 
@@ -40,6 +38,8 @@ static const struct command {
 	{ "random", raw_random, 3, "MS PORT RECORDS" },
 	{ "connect", raw_connect, 2, "MS PORT" },
 	{ "followers", followers_run, 3, "MS PORT FOLLOWERS" },
+	{ "crowd", followers_crowd, 2, "PORT FOLLOWERS" },
+	{ "delivery", raw_delivery, 3, "MS PORT RATE" },
 	{ "hold", raw_hold, 2, "PORT CONNECTIONS" },
 	{ "replay", raw_replay, 1, "PORT" },
 	{ "http-batches", http_post_batches, 4, "MS PORT CONNECTIONS PARTITIONS" },
@@ -64,20 +64,10 @@ static const struct command {
 	{ "redis-events", redis_events, 5, "MS PORT CONNECTIONS STREAMS RATE" },
 	{ "redis-produce", redis_produce, 4, "MS PORT CONNECTIONS STREAMS" },
 	{ "redis-poll", redis_poll, 4, "MS PORT FOLLOWERS STREAMS" },
+	{ "redis-delivery", redis_delivery, 3, "MS PORT RATE" },
 	{ "redis-read", redis_read, 4, "MS PORT CONNECTIONS STREAMS" },
 	{ 0 },
 };
-
-static long
-parse_number(const char *text)
-{
-	char *end;
-	long number = strtol(text, &end, 10);
-
-	if (end == text || *end != '\0' || number < 0 || number > INT32_MAX)
-		errx(EX_USAGE, "'%s' is not a number from 0 to %d", text, INT32_MAX);
-	return number;
-}
 
 int
 main(int argc, char **argv)
@@ -89,7 +79,7 @@ main(int argc, char **argv)
 		if (argc != command->count + 2 || strcmp(argv[1], command->name) != 0)
 			continue;
 		for (int i = 0; i < command->count; i++)
-			arguments[i] = parse_number(argv[i + 2]);
+			arguments[i] = io_parse_number(argv[i + 2]);
 		command->run(arguments);
 		return 0;
 	}

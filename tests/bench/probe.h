@@ -23,6 +23,7 @@ enum {
 };
 
 /* io.c: blocking calls with no poll before them, unlike those of wire.h. */
+long io_parse_number(const char *text);
 int io_listen(int *port);
 int io_accept(int listener);
 pid_t io_fork(void);
@@ -62,6 +63,18 @@ void load_run_events(const struct load *load, const long *arguments);
 void day_commit(const long *arguments);
 void day_stamp(const long *arguments);
 void day_measure_waits(const long *arguments);
+
+/* delivery.c */
+struct delivery {
+	void (*open_producer)(long port);
+	void (*append_record)(const char *record);	/* a string of RECORD_BYTES; waits for the acknowledgement */
+	void (*open_follower)(long port);
+	void (*receive_records)(void);			/* waits for the next records, and notes each */
+};
+
+/* The arguments are MS PORT RATE. The log must be empty. */
+void delivery_run(const struct delivery *delivery, const long *arguments);
+void delivery_note_record(const void *record);
 
 /* events.c */
 void events_fill(const long *arguments);
@@ -105,7 +118,9 @@ void raw_random(const long *arguments);
 void raw_connect(const long *arguments);
 void raw_hold(const long *arguments);
 void raw_replay(const long *arguments);
+void raw_delivery(const long *arguments);
 void followers_run(const long *arguments);
+void followers_crowd(const long *arguments);
 
 /* Clients of the gateway. */
 void http_post_batches(const long *arguments);
@@ -132,6 +147,7 @@ void redis_singles(const long *arguments);
 void redis_events(const long *arguments);
 void redis_produce(const long *arguments);
 void redis_poll(const long *arguments);
+void redis_delivery(const long *arguments);
 void redis_read(const long *arguments);
 
 #endif

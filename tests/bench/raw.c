@@ -267,3 +267,47 @@ raw_replay(const long *arguments)
 		}
 	}
 }
+
+static int delivery_fd;
+
+static void
+open_delivery(long port)
+{
+	delivery_fd = io_connect(port);
+}
+
+static void
+append_stamped(const char *record)
+{
+	static struct wire_bytes request;
+
+	request.length = 0;
+	wire_put_produce_one(&request, 1, "t", 0, WIRE_WRITTEN, record, RECORD_BYTES);
+	io_send(delivery_fd, request.data, request.length);
+	receive_ack(delivery_fd);
+}
+
+static void
+receive_stamped(void)
+{
+	static struct wire_bytes request;
+	static int64_t offset;
+	const uint8_t *frame;
+	struct wire_record record;
+	size_t position = 0;
+
+	request.length = 0;
+	wire_put_fetch(&request, 1, "t", 0, offset, FETCH_BYTES, WIRE_DEADLINE_MS, 1);
+	io_send(delivery_fd, request.data, request.length);
+	frame = raw_check_answer(io_receive_frame(delivery_fd, 1)) + PAYLOAD_LENGTH_AT;
+	if (wire_get_i32(frame) == 0)
+		errx(1, "no record within %d ms", WIRE_DEADLINE_MS);
+	for (; wire_next_record(frame + 4, (size_t)wire_get_i32(frame), &position, true, &record, NULL); offset++)
+		delivery_note_record(record.payload);
+}
+
+void
+raw_delivery(const long *arguments)
+{
+	delivery_run(&(struct delivery){ open_delivery, append_stamped, open_delivery, receive_stamped }, arguments);
+}

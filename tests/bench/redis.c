@@ -3,6 +3,7 @@
 
 #include <err.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -192,4 +193,73 @@ void
 redis_poll(const long *arguments)
 {
 	polls_run(&(struct polls){ append_record, NULL, put_poll, receive_record }, arguments);
+}
+
+static int delivery_fd;
+static FILE *answers;	/* of the follower */
+
+static void
+open_producer(long port)
+{
+	delivery_fd = io_connect(port);
+}
+
+static void
+open_follower(long port)
+{
+	delivery_fd = io_connect(port);
+	answers = fdopen(delivery_fd, "r");
+	if (answers == NULL)
+		err(1, "buffer the connection");
+}
+
+static void
+send_command(const char *const *words)
+{
+	static struct wire_bytes request;
+
+	request.length = 0;
+	put_command(&request, words);
+	io_send(delivery_fd, request.data, request.length);
+}
+
+static void
+append_stamped(const char *record)
+{
+	send_command((const char *[]){ "XADD", "t0", "*", "v", record, NULL });
+	receive_id(delivery_fd);
+}
+
+/* Returns the last of the next lines, without its line end. It is valid until the next call. */
+static const char *
+read_lines(int count)
+{
+	static char line[2 * RECORD_BYTES];
+
+	while (count-- > 0) {
+		if (fgets(line, sizeof(line), answers) == NULL)
+			errx(1, "the connection was lost");
+		if (line[0] == '-' || strncmp(line, "*-1", 3) == 0)
+			errx(1, "Redis answered %s", line);
+	}
+	line[strcspn(line, "\r")] = '\0';
+	return line;
+}
+
+static void
+receive_stamped(void)
+{
+	static char last_id[2 * RECORD_BYTES] = "0";
+
+	send_command((const char *[]){ "XREAD", "BLOCK", "30000", "STREAMS", "t0", last_id, NULL });
+	for (long entries = strtol(read_lines(1 + STREAM_LINES) + 1, NULL, 10); entries > 0; entries--) {
+		snprintf(last_id, sizeof(last_id), "%s", read_lines(1 + ID_LINES));
+		delivery_note_record(read_lines(ENTRY_LINES - 1 - ID_LINES));
+	}
+}
+
+void
+redis_delivery(const long *arguments)
+{
+	delivery_run(&(struct delivery){ open_producer, append_stamped, open_follower, receive_stamped }, arguments);
 }

@@ -31,12 +31,36 @@ the_rows_define_each_function_once() {
 	env -C "$here/.." grep -ho '^[a-z_0-9]*()' bench/goals.sh "${files[@]}" | sort | uniq -d | diff /dev/null -
 }
 
+# hide_program NAME: PATH gets links to all other programs of each directory that has it.
+hide_program() {
+	local found links
+	while found=$(type -P "$1"); do
+		links=$(mktemp -d "$PWD/path-XXXXXX")
+		ln -s "${found%/*}"/* "$links"
+		rm "$links/$1"
+		PATH=$(tr : '\n' <<<"$PATH" | grep -vxF -e "${found%/*}" -e "${found%/*}/" | paste -sd :):$links
+	done
+}
+
+the_delivery_row_is_skipped_without_redis() {
+	hide_program redis-server
+	env -C "$build" BENCH_ROWS=delivery "BENCH_DIR=$PWD" "$here/goals.sh" >bench.err 2>&1
+	grep -q '^delivery: skipped, .* install redis-server$' bench.err
+}
+
+# a_delivery_sends_each_record_that_is_due PROGRAM ARGUMENT...: the argument PORT stands for the broker's port.
+a_delivery_sends_each_record_that_is_due() {
+	local arguments=("${@:2}")
+	address=127.0.0.1:0 topics='t = 1' start_broker
+	"$build/tests/bench/$1" "${arguments[@]/PORT/${LOGBROKER_ADDR##*:}}" >figures
+	[ "$(logbroker consume t | wc -l)" -eq 20 ]
+	stop_broker
+	[ "$(grep -cE '^(ack|delivery)_ns [1-9]' figures)" -eq 2 ]
+}
+
 # The rows also need no Kafka, so they download nothing to the cache.
 the_http_rows_are_skipped_without_their_peer() {
-	local peer
-	while peer=$(type -P durable-streams-server); do
-		PATH=$(tr : '\n' <<<"$PATH" | grep -vxF -e "${peer%/*}" -e "${peer%/*}/" | paste -sd :)
-	done
+	hide_program durable-streams-server
 	env -C "$build" BENCH_ROWS='http_written http_forced' "BENCH_DIR=$PWD" "XDG_CACHE_HOME=$PWD/cache" "$here/peers.sh" \
 	    >bench.err 2>&1
 	[ "$(grep -c 'skipped; run "cargo install' bench.err)" -eq 2 ]
@@ -101,6 +125,9 @@ check a_run_is_refused 'unknown row' BENCH_ROWS=none
 check a_run_is_refused 'must be a number' BENCH_ROUNDS=0
 check the_rows_define_each_function_once
 check the_http_rows_are_skipped_without_their_peer
+check the_delivery_row_is_skipped_without_redis
+check a_delivery_sends_each_record_that_is_due probe delivery 20 PORT 1000
+check a_delivery_sends_each_record_that_is_due library 20 PORT 1000 0
 check independent_writes_follow_their_schedule
 check one_late_record_raises_the_longest_wait_but_not_the_lag
 if [ -x "$build/loggateway" ]; then
