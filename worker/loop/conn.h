@@ -53,6 +53,7 @@ struct conn {
 	TAILQ_ENTRY(conn) waiting;
 	bool is_again, is_unsent, is_bulk;
 	bool is_reader;			/* it has sent a FETCH */
+	bool fetched_last;		/* its last request was a FETCH */
 
 	int fd;
 	struct event io;		/* EV_READ | EV_CLOSED, edge-triggered */

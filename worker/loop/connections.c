@@ -27,6 +27,7 @@ enum {
 	 * loop. So small answers stand behind little, however many clients replay a log. */
 	FLUSH_BYTES = 64 * 1024,
 	FLUSH_BULK_BYTES = 256 * 1024,
+	SMALL_ANSWER_BYTES = 16 * 1024,	/* the largest answer that may delay a producer's */
 	RETURNS_AT_ONCE = 16,		/* idle connections that can delay a busy one on its way to the replacement */
 	ROUNDS = 4,			/* of work in one turn */
 	REPORT_S = 10,
@@ -471,13 +472,49 @@ work_on_ready(struct connections *set)
 	}
 }
 
+static bool
+is_one_small_batch(const struct conn_list *readers)
+{
+	const struct conn *conn = TAILQ_FIRST(readers);
+	const struct output *output;
+
+	if (conn == NULL || TAILQ_NEXT(conn, unsent) != NULL)
+		return false;
+	output = &conn->client.output;
+	return output_slices(output) == 1 &&
+	    (int64_t)output_bytes(output) + output->slices[output->slice_head].slice.bytes <= SMALL_ANSWER_BYTES;
+}
+
+/*
+ * Moves the connections with output to `ordered`, with the producers before the readers. Only a lone reader with a small batch
+ * goes first. Among several readers, one would gain and every producer would wait.
+ */
+static void
+order_unsent(struct connections *set, struct conn_list *ordered)
+{
+	struct conn_list readers = TAILQ_HEAD_INITIALIZER(readers);
+	struct conn *conn, *next;
+
+	for (conn = TAILQ_FIRST(&set->unsent); conn != NULL; conn = next) {
+		next = TAILQ_NEXT(conn, unsent);
+		if (conn->fetched_last) {
+			TAILQ_REMOVE(&set->unsent, conn, unsent);
+			TAILQ_INSERT_TAIL(&readers, conn, unsent);
+		}
+	}
+	if (is_one_small_batch(&readers))
+		TAILQ_CONCAT(ordered, &readers, unsent);
+	TAILQ_CONCAT(ordered, &set->unsent, unsent);
+	TAILQ_CONCAT(ordered, &readers, unsent);
+}
+
 static void
 flush_unsent(struct connections *set)
 {
 	struct conn_list unsent = TAILQ_HEAD_INITIALIZER(unsent);
 	struct conn *conn;
 
-	TAILQ_CONCAT(&unsent, &set->unsent, unsent);
+	order_unsent(set, &unsent);
 	while ((conn = TAILQ_FIRST(&unsent)) != NULL) {
 		TAILQ_REMOVE(&unsent, conn, unsent);
 		conn->is_unsent = false;

@@ -112,7 +112,8 @@ execute_one(struct conn *conn, const uint8_t *p, size_t left)
 			conn_end_ration(conn);
 			conn->set->width = 0;
 		}
-		conn->is_reader |= length >= CODEC_REQUEST_HEADER_BYTES && bytes_get_i16(p + API_KEY_AT) == CODEC_FETCH;
+		conn->fetched_last = length >= CODEC_REQUEST_HEADER_BYTES && bytes_get_i16(p + API_KEY_AT) == CODEC_FETCH;
+		conn->is_reader |= conn->fetched_last;
 		conn->before_last_executed = conn->last_executed;
 		conn->last_executed = length < CODEC_REQUEST_HEADER_BYTES ? 0 : bytes_get_i32(p + CORRELATION_ID_AT);
 		return CODEC_LENGTH_BYTES + (size_t)length;
