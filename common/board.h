@@ -105,6 +105,11 @@ struct board_worker {
 	/* Both clocks at the supervisor's start; constant. A new worker detects steps of the wall clock against them. */
 	board_counter created_ns, created_wall_ms;
 	board_counter oldest_job_ns;	/* a gauge: when the oldest running job began, at the loop's last check; 0: none ran */
+	/*
+	 * GAP requests that succeeded; the others count as BOARD_OTHER. A row in `requests` would not fit the board of a
+	 * supervisor up to 1.11.0, which has padding here.
+	 */
+	board_counter gap_answers;
 };
 
 struct board {

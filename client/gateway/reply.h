@@ -19,6 +19,7 @@ void reply_send_part(struct exchange *exchange, const struct render *render);
 
 /* These answer, and end the exchange. */
 void reply_send(struct exchange *exchange, struct render render);
+void reply_send_held(struct exchange *exchange, int32_t partition);	/* The next read begins with that partition. */
 void reply_send_head(struct exchange *exchange, int status, bool up_to_date);
 void reply_send_offsets(struct exchange *exchange);
 void reply_end_long_poll(struct exchange *exchange);

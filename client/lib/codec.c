@@ -211,20 +211,34 @@ lb_put_empty_metadata(uint8_t to[LB_EMPTY_METADATA_BYTES])
 	bytes_put_i32(put_header(to, LB_EMPTY_METADATA_BYTES, CODEC_METADATA, 3, 0), -1);
 }
 
-size_t
-lb_encode_find(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition, int64_t time_ms)
+/* FIND and GAP have the same fields. `number` is the time or the offset. */
+static size_t
+encode_search(void *to, size_t capacity_bytes, enum codec_api api, int32_t correlation_id, const char *topic, int32_t partition,
+    int64_t number)
 {
 	size_t bytes;
 	uint8_t *next;
 
-	if (!lb_topic_name_valid(topic) || partition < 0 || time_ms < 0)
+	if (!lb_topic_name_valid(topic) || partition < 0 || number < 0)
 		return 0;
 	bytes = FRAME_BYTES + 2 + strlen(topic) + 4 + 8;
 	if (bytes > capacity_bytes)
 		return bytes;
-	next = put_name(put_header(to, bytes, CODEC_FIND, 1, correlation_id), topic);
-	bytes_put_i64(bytes_put_i32(next, partition), time_ms);
+	next = put_name(put_header(to, bytes, api, 1, correlation_id), topic);
+	bytes_put_i64(bytes_put_i32(next, partition), number);
 	return bytes;
+}
+
+size_t
+lb_encode_find(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition, int64_t time_ms)
+{
+	return encode_search(to, capacity_bytes, CODEC_FIND, correlation_id, topic, partition, time_ms);
+}
+
+size_t
+lb_encode_gap(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition, int64_t offset)
+{
+	return encode_search(to, capacity_bytes, CODEC_GAP, correlation_id, topic, partition, offset);
 }
 
 size_t

@@ -79,6 +79,8 @@ put_requests(struct page *page, const struct pages_view *view)
 		for (int code = 0; code < CODEC_ERROR_COUNT; code++, offset += sizeof(board_counter))
 			page_print(page, "logbroker_requests_total{api=\"%s\",code=\"%s\"} %" PRId64 "\n",
 			    counters_api_names[api], codec_error_name(code), counters_sum_workers(view, offset));
+	page_print(page, "logbroker_requests_total{api=\"gap\",code=\"%s\"} %" PRId64 "\n", codec_error_name(CODEC_NONE),
+	    counters_sum_workers(view, OF_WORKER(gap_answers)));
 	put_head(page, "request_duration_seconds", "Time from a request's arrival to its reply, without deliberate waits.");
 	for (size_t api = 0; api < BOARD_API_COUNT; api++)
 		put_histogram(page, view, "request_duration_seconds", counters_api_names[api],

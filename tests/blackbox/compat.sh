@@ -8,6 +8,8 @@
 set -u
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/gaps.sh
+. "$(dirname "$0")/../kit/gaps.sh"
 # shellcheck source=tests/kit/skip.sh
 . "$(dirname "$0")/../kit/skip.sh"
 
@@ -189,6 +191,21 @@ the_release_serves_a_log_with_a_dropped_record() {
 	"$release/logbroker" verify data >verify.err
 	start_broker
 	logbroker consume --from 4 t/0 | cmp - <(seq -f %092g 4 9)
+	stop_broker
+}
+
+# readers_wait_at_a_gap SUPERVISOR_DIRECTORY WORKER_DIRECTORY TOOL_DIRECTORY [KEY]: one of them does not know skippable_gaps.
+readers_wait_at_a_gap() {
+	make_gaps
+	cp "$1/logsupervisor" .
+	ln -s "$build/loggateway" "$2/logworker" .
+	topics=$'t = 2\n'$(print_gateway_section)$'\n[log]\n'${4:-} supervisor=$PWD/logsupervisor start_broker
+	"$3/logbroker" follow --on-gap earliest t/0 >got 2>follow.err &
+	await grep -qs 'retrying.* offset 7' follow.err
+	print_records 0 0-6 | cmp - got
+	"$3/logbroker" consume --from 60 -n 40 t/0 | cmp - <(print_records 0 60-99)
+	ask_gateway '/topics/t/records?offset=0:7,1:4&on_gap=earliest&limit=0' --dump-header head
+	grep -q "^Logbroker-$([ -n "${4:-}" ] && echo Skipped: 1 || echo Closed-Partitions: 0)" head
 	stop_broker
 }
 
@@ -569,6 +586,11 @@ check_release() {
 		check journals_survive_another_version "$build" "$release" t
 		check journals_survive_another_version "$release" "$build" a b # two workers on both sides
 		check journals_survive_another_version "$build" "$release" a b
+	fi
+	if [ "$3" = 1.11.0 ]; then # the last release without GAP
+		check readers_wait_at_a_gap "$release" "$build" "$build"
+		check readers_wait_at_a_gap "$release" "$release" "$build"
+		check readers_wait_at_a_gap "$build" "$build" "$release" 'skippable_gaps = yes'
 	fi
 	[ ! -d "$release/tests/libraries" ] || check_libraries
 	[ "$3" != 1.10.0 ] || check seek_moves_the_released_readers # the last release without seek

@@ -8,7 +8,7 @@
 #include "tests/kit/admin.h"
 #include "tests/kit/session.h"
 
-enum { FIND = 4, DENIED = 7 };
+enum { FIND = 4, GAP = 6, DENIED = 7 };
 
 /* On a Unix socket, the test appends its user or group ID to `own`. */
 static const struct {
@@ -97,12 +97,14 @@ try_each_request(int fd, const struct topic_row *topic, int32_t partition)
 	expect_answer(fd, &request, topic->read);
 	wire_put_fetch(&request, 3, topic->name, partition, 0, 100, 1, 1);
 	expect_answer(fd, &request, topic->read);
-	wire_begin(&request, FIND, 1, 4);
-	wire_put_name(&request, topic->name);
-	wire_put_i32(&request, partition);
-	wire_put_i64(&request, 0);
-	wire_end(&request, 0);
-	expect_answer(fd, &request, topic->read);
+	for (int16_t key = FIND; key <= (broker_is_serve() ? FIND : GAP); key += GAP - FIND) {
+		wire_begin(&request, key, 1, 4);
+		wire_put_name(&request, topic->name);
+		wire_put_i32(&request, partition);
+		wire_put_i64(&request, 0);
+		wire_end(&request, 0);
+		expect_answer(fd, &request, topic->read);
+	}
 	wire_put_times(&request, 6, topic->name, partition, 0, 1);
 	expect_answer(fd, &request, topic->read);
 	for (int version = 1; version <= 3; version++) {

@@ -396,9 +396,10 @@ START_TEST(storage_failures_for_a_while)
 	ck_assert_int_eq(by.stops, 0);
 	ck_assert_int_le(count(&fake.metadatas), 4);
 	fake_change(&fake, &(struct fake_faults){ .fetch_error = WIRE_STORAGE_FAILURE });
-	while (count(&fake.fetches) < 2)
+	while (count(&fake.fetches) < 3)
 		subscribing_for(&by, 20);
 	ck_assert_int_eq(by.stops, 0);
+	ck_assert_int_eq(count(&fake.unsupported), 1);	/* GAP is asked only once */
 	fake_change(&fake, &(struct fake_faults){ 0 });
 	subscribing_until(&by, 5);
 	ck_assert_int_eq(count(&fake.connections), 1);

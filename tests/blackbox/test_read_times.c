@@ -273,6 +273,34 @@ START_TEST(a_connection_finds_offsets)
 }
 END_TEST
 
+static void
+note_gap(void *context, const struct lb_found *gap, const struct lb_error *error)
+{
+	snprintf(context, LB_ERROR_TEXT_BYTES, "%s", error != NULL ? error->text : gap->lower == 0 && gap->upper == 0 ? "none" : "gap");
+}
+
+START_TEST(a_connection_asks_for_gaps)
+{
+	char answers[3][LB_ERROR_TEXT_BYTES] = { "" };
+	struct lb_connection *connection;
+	struct lb_found found;
+
+	start_broker();
+	ck_assert_int_eq(lb_connection_open(&connection, address, NULL, NULL), LB_OK);
+	ck_assert_int_eq(lb_connection_submit_gap(connection, "t", 1, -1, note_gap, NULL, NULL), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_connection_submit_gap(connection, "t", 1, 0, NULL, NULL, NULL), LB_INVALID_ARGUMENT);
+	ck_assert_int_eq(lb_connection_submit_gap(connection, "t", 0, 0, note_gap, answers[0], NULL), LB_OK);
+	ck_assert_int_eq(lb_connection_submit_gap(connection, "t", 1, INT64_MAX, note_gap, answers[1], NULL), LB_OK);
+	ck_assert_int_eq(lb_connection_submit_gap(connection, "t", 2, 0, note_gap, answers[2], NULL), LB_OK);
+	ck_assert_int_eq(lb_connection_find(connection, "t", 1, 0, &found, NULL), LB_OK);
+	ck_assert_str_eq(answers[0], "none");
+	ck_assert_str_eq(answers[1], "none");
+	ck_assert_ptr_nonnull(strstr(answers[2], "GAP in t/2: "));
+	lb_connection_free(connection);
+	session_end();
+}
+END_TEST
+
 START_TEST(an_older_broker_fails_at_the_start)
 {
 	static struct fake fake;
@@ -298,6 +326,7 @@ main(void)
 	tcase_add_test(tests, times_are_listed_and_survive_a_replacement);
 	tcase_add_test(tests, a_replacement_under_load_loses_no_mark);
 	tcase_add_test(tests, a_connection_finds_offsets);
+	tcase_add_test(tests, a_connection_asks_for_gaps);
 	tcase_add_test(tests, an_older_broker_fails_at_the_start);
 	return broker_main(suite);
 }

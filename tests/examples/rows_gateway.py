@@ -39,10 +39,10 @@ class Page(Follower):
 
     def finish(self, case: Case) -> Observed:
         seen = super().finish(case)
-        counts = [int(count) for count in re.findall(rb"Retention removed (\d+) records", case.stdout())]
+        counts = [int(count) for count in re.findall(rb"Skipped (\d+) records", case.stdout())]
         if sum(counts) != seen.removed:
             raise Failure(f"retention took {seen.removed} records, but the page reports {counts}")
-        return replace(seen, stderr=seen.stderr + "Retention removed" * len(counts))
+        return replace(seen, stderr=seen.stderr + "Skipped" * len(counts))
 
 
 # A browser is costly, so these roles take only the mishaps that their rows add.
@@ -69,7 +69,7 @@ def start_nginx(case: Case, port: int = 443) -> None:
 def list_browser_rows(name: str, program: str) -> list[Row]:
     page = Row(f"page-{name}", Display(PAGE, "<script"), Page(),
                expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES,
-                      retention=REPORTS.saying("Retention removed"), restore=ENDS.saying("Stopped: .*restored")),
+                      retention=REPORTS.saying("Skipped"), restore=ENDS.saying("Stopped: .*restored")),
                command=f'exec "$TOP/tests/examples/browser.py" {name} example 3000', needs=(program,), ini=ORIGIN, outage=12,
                edits={"120000": "25000"}, timeout=25, costly=True)
     if name == "firefox":

@@ -106,6 +106,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		walk_names(&request);
 	else if (request.api_key == CODEC_FIND)
 		require(size == 22 + request.topic.length && request.time_ms >= 0 && request.time_ms == bytes_get_i64(data + size - 8));
+	else if (request.api_key == CODEC_GAP)
+		require(size == 22 + request.topic.length && request.fetch_offset >= 0 &&
+		    request.fetch_offset == bytes_get_i64(data + size - 8));
 	else if (request.api_key == CODEC_TIMES)
 		require(size == 26 + request.topic.length && request.fetch_offset >= 0 &&
 		    request.fetch_offset == bytes_get_i64(data + size - 12) && request.max_marks >= 1 &&

@@ -206,6 +206,13 @@ START_TEST(version_3_is_refused_with_any_ack)
 		session_send(fd, &request);
 		ck_assert_int_eq(wire_expect(fd, ack), WIRE_UNSUPPORTED_VERSION);
 	}
+	wire_begin(&request, 6, 1, 3);	/* GAP */
+	wire_put_name(&request, "t");
+	wire_put_i32(&request, 0);
+	wire_put_i64(&request, 0);
+	wire_end(&request, 0);
+	session_send(fd, &request);
+	ck_assert_int_eq(wire_expect(fd, 3), WIRE_UNSUPPORTED_VERSION);
 	serve_expect_stored(fd, "a", 0);
 	ck_assert(!serve_has_logged("Kafka client"));
 }

@@ -11,4 +11,4 @@ endif
 	%D%/counting.c %D%/counting.h %D%/web.c %D%/web.h %D%/writers.c %D%/writers.h \
 	%D%/rest.c %D%/rest.h %D%/session.c %D%/session.h
 libclock_ldflags = $(AM_LDFLAGS) -Wl,--wrap=lb_common_clock_now_ns
-EXTRA_DIST += %D%/cgroup.sh %D%/kafka.sh %D%/round_trip.sh %D%/shell.sh %D%/skip.sh %D%/wallclock.sh
+EXTRA_DIST += %D%/cgroup.sh %D%/gaps.sh %D%/kafka.sh %D%/round_trip.sh %D%/shell.sh %D%/skip.sh %D%/wallclock.sh

@@ -384,6 +384,7 @@ answer(struct fake *fake, int peer, struct request *request, struct wire_bytes *
 		return false;
 	}
 	if (request->api > WIRE_METADATA || (request->api == WIRE_PRODUCE && request->version > 1 && !fake->faults.produce_v2)) {
+		fake->unsupported++;
 		put_error(out, fake, request->id, WIRE_UNSUPPORTED_VERSION);
 		return true;
 	}

@@ -60,7 +60,7 @@ struct fake {
 	bool crc;
 	struct fake_partition partitions[FAKE_PARTITIONS_MAX];
 	/* What it has seen; under the mutex while the tool runs. */
-	int connections, produces, fetches, metadatas;
+	int connections, produces, fetches, metadatas, unsupported;
 	int largest_count;		/* records in a PRODUCE */
 	int last_ack;
 	int32_t largest_max_bytes, largest_request;

@@ -543,6 +543,7 @@ START_TEST(an_accepted_gap_is_reported_once_and_blames_no_file)
 	lines = logkit_caught_lines();
 	ck_assert_int_eq(logkit_count_lines(lines), 1);
 	ck_assert_ptr_nonnull(strstr(lines, "t-0: offsets 27 to 35 are lost (accepted by repair); "
+	    "if no copy of the records exists, set the topic's skippable_gaps = yes; or, "
 	    "when a reader waits at offset 27, run logbroker seek --checkpoint PATH t/0 --to 36"));
 	free(lines);
 }

@@ -232,6 +232,7 @@ static const struct key_row rows[] = {
 	    "36501d", TIME, "", "" },
 	{ "log", "retention_check_interval", "30s", "a time from 1ms to 1d in us ms s min h d w", "1ms", "1d", "0ms",
 	    "86400001ms", TIME, "", "" },
+	{ "log", "skippable_gaps", "no", "no|yes", "no", "yes", "", "", WORD, "", "" },
 	{ "log", "allow_read", "all", "all, none, or up to 16 of user:NAME, group:NAME, ADDRESS and ADDRESS/BITS", "none", "::/0",
 	    "", "", "is not a user, group or network", "", "" },
 	{ "log", "allow_write", "all", "all, none, or up to 16 of user:NAME, group:NAME, ADDRESS and ADDRESS/BITS", "none", "::/0",

@@ -72,7 +72,7 @@ clamp_offset(const struct partition *log, int64_t offset)
 }
 
 static void
-put_bounds(struct client *client, const struct lane *lane, int32_t correlation_id)
+put_bounds(struct client *client, int32_t correlation_id, int64_t lower, int64_t upper)
 {
 	uint8_t *to = output_reserve(&client->output, CODEC_FIND_ANSWER_BYTES);
 
@@ -80,8 +80,7 @@ put_bounds(struct client *client, const struct lane *lane, int32_t correlation_i
 		client_abort(client);
 		return;
 	}
-	codec_put_find_answer(to, correlation_id, clamp_offset(lane->log, lane->find.bounds.lower),
-	    clamp_offset(lane->log, lane->find.bounds.upper));
+	codec_put_find_answer(to, correlation_id, lower, upper);
 	output_put(&client->output, CODEC_FIND_ANSWER_BYTES);
 }
 
@@ -144,7 +143,8 @@ find_execute(struct client *client, struct lane *lane, const struct codec_reques
 	if (code == CODEC_NONE && api == BOARD_TIMES)
 		put_marks(client, &lane->find, request->correlation_id);
 	else if (code == CODEC_NONE)
-		put_bounds(client, lane, request->correlation_id);
+		put_bounds(client, request->correlation_id, clamp_offset(lane->log, lane->find.bounds.lower),
+		    clamp_offset(lane->log, lane->find.bounds.upper));
 	else
 		client_put_error(client, request->correlation_id, code);
 	board_add(&lane->worker->counters->requests[api][code], 1);
@@ -152,4 +152,14 @@ find_execute(struct client *client, struct lane *lane, const struct codec_reques
 	client->search_number = 0;
 	client->search_since_ns = 0;
 	return true;
+}
+
+void
+find_answer_gap(struct client *client, const struct lane *lane, const struct codec_request *request)
+{
+	int64_t start, end;
+
+	partition_find_gap(lane->log, request->fetch_offset, &start, &end);
+	put_bounds(client, request->correlation_id, start, end);
+	board_add(&lane->worker->counters->gap_answers, 1);
 }

@@ -1,6 +1,6 @@
 /*
  * FIND, the offsets that enclose a time, and TIMES, the times from an offset on. Each request runs its own search on a thread,
- * one per partition at a time.
+ * one per partition at a time. GAP, the next offsets that readers may skip, is answered from memory.
  */
 #ifndef WORKER_FIND_H
 #define WORKER_FIND_H
@@ -28,5 +28,8 @@ struct find {
 
 /* The connection must have no pending answers. Returns false if the frame must be executed again when the client is resumed. */
 bool find_execute(struct client *client, struct lane *lane, const struct codec_request *request);
+
+/* The connection must have no pending answers, and the lane must have its log. */
+void find_answer_gap(struct client *client, const struct lane *lane, const struct codec_request *request);
 
 #endif

@@ -398,6 +398,7 @@ begin(struct lane *lane, struct openings *all)
 	o->data_fd = lane->worker->data_fd;
 	o->settings = (struct partition_settings){
 		.record_format = (enum record_format)settings->record_format,
+		.skippable_gaps = settings->skippable_gaps != 0,
 		.segment_bytes = topics_segment_bytes(settings),
 		.long_records = settings->segment_bytes == 0,
 		.index_interval_bytes = settings->index_interval_bytes,
