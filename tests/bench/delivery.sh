@@ -72,10 +72,10 @@ beside_crowd() {
 }
 
 row_delivery_crowd() {
-	alternate_builds 'broker_paced: fresh 1 beside_crowd raw delivery 500' 'broker_full: fresh 1 beside_crowd raw singles 1 1'
+	alternate_builds 'broker_paced: fresh 1 beside_crowd raw delivery 100' 'broker_full: fresh 1 beside_crowd raw singles 1 1'
 	title 'a producer beside 100 followers, 100 B x 1, written, 1 in flight'
 	figure ack_ns us 1e3
-	show_change broker_paced 'ack at 500 records/s' '<=1.05x'
+	show_change broker_paced 'ack at 100 records/s' '<=1.05x'
 	figure records_per_s krec/s 1e3
 	show_change broker_full 'highest rate' '>=0.95x'
 }
