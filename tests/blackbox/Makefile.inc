@@ -53,7 +53,8 @@ suites += %D%/test_lib_linger
 %C%_test_lib_linger_LDFLAGS = $(libclock_ldflags)
 test_scripts += %D%/linger.sh
 
-suites += %D%/test_answer_order
+suites += %D%/test_answer_order %D%/test_lib_ahead
+%C%_test_lib_ahead_LDFLAGS = $(libclock_ldflags) -Wl,--wrap=lb_connection_round_trip_ns
 
 test_scripts += %D%/pipeline.sh
 EXTRA_DIST += %D%/compat.sh %D%/compat_libraries.py %D%/narrow.sh %D%/without_zstd.sh
