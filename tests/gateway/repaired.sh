@@ -150,6 +150,13 @@ a_page_skips_only_before_its_first_record() {
 	stop_broker
 }
 
+a_read_without_records_skips_no_later_gap() {
+	serve
+	get '/offsets?offset=0:20,1:3&on_gap=earliest' | grep -qx 0:20,1:4
+	[ "$(header Logbroker-Skipped-Offsets)" = 1:3-3 ]
+	stop_broker
+}
+
 a_read_without_on_gap_gets_410_and_the_next_offset() {
 	serve
 	refuses '/0?offset=45' 410 'offset 45 is lost in partition 0; go on at offset 60; add on_gap=earliest'
@@ -199,6 +206,13 @@ an_export_counts_its_gaps_in_its_head() {
 	[ "$(status)" = 200 ]
 	get '/0?until=now&on_gap=earliest&offset=45' | cmp - <(print_records 0 60-99)
 	[ "$(header Logbroker-Skipped-Offsets)" = 0:45-59,0:100-104 ]
+	stop_broker
+}
+
+an_export_ignores_the_gaps_after_its_end() {
+	serve
+	get '/records?until=2000-01-01T00:00:00Z' | cmp - /dev/null
+	[ "$(status) $(header Logbroker-Skipped)" = '200 ' ]
 	stop_broker
 }
 
@@ -349,10 +363,12 @@ check pages_give_the_survivors 'on_gap=earliest&limit=7&live=long-poll'
 check pages_give_the_survivors limit=9 '/offsets?partitions=0,1'
 check pages_give_the_survivors live=long-poll '/records?limit=0'
 check a_page_skips_only_before_its_first_record
+check a_read_without_records_skips_no_later_gap
 check a_read_without_on_gap_gets_410_and_the_next_offset
 check a_position_of_another_log_is_refused_before_the_gap
 check only_topics_with_the_key_are_asked_for_gaps
 check an_export_counts_its_gaps_in_its_head
+check an_export_ignores_the_gaps_after_its_end
 check an_export_sorts_removed_and_lost_records
 check an_export_lists_sixteen_gaps_and_counts_all
 check an_export_outlasts_a_restart

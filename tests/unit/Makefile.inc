@@ -67,6 +67,8 @@ suites += %D%/test_spawn
 if HAVE_GATEWAY
 suites += %D%/test_position
 %C%_test_position_LDADD = libclient.a $(LDADD)
+suites += %D%/test_skips
+%C%_test_skips_LDADD = libgateway.a libclient.a $(LDADD)
 endif
 
 # These programs open logs, so they run on the held clock of kit/logkit.h.

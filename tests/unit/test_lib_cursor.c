@@ -639,6 +639,23 @@ START_TEST(a_last_record_that_cannot_be_compared_stops_nothing)
 }
 END_TEST
 
+/* The position is 1. Offset 0 is fetched first, to compare it. */
+START_TEST(a_gap_at_the_last_record_read_skips_nothing)
+{
+	place(0, 100);
+	put_records(1, 20);
+	fetched(100);
+	cursor.doubted = true;
+	lb_cursor_refused(&cursor, LB_STORAGE_FAILURE, now);
+	ck_assert(!lb_cursor_take_gap(&cursor, &(struct lb_found){ 1, 5 }));
+	ck_assert(!lb_cursor_take_gap(&cursor, &(struct lb_found){ 0, 0 }));
+	ck_assert(lb_cursor_take_gap(&cursor, &(struct lb_found){ 0, 1 }));
+	ck_assert(!lb_cursor_compares(&cursor));
+	ck_assert(!lb_cursor_waits(&cursor));
+	expect(LB_CURSOR_FETCHING, 1);
+}
+END_TEST
+
 /* ---- batches ---------------------------------------------------------------------------------------------------- */
 
 START_TEST(a_batch_is_walked_again_and_again)
@@ -732,6 +749,7 @@ suite(void)
 	tcase_add_test(tc, a_batch_is_walked_again_and_again);
 	tcase_add_test(tc, a_closed_partition_is_retried_while_others_are_read);
 	tcase_add_loop_test(tc, a_last_record_that_cannot_be_compared_stops_nothing, 0, 3);
+	tcase_add_test(tc, a_gap_at_the_last_record_read_skips_nothing);
 	tcase_add_test(tc, backoff_doubles_up_to_five_seconds);
 	tcase_add_test(tc, backoff_differs_between_clients);
 	return s;
