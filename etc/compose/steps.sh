@@ -31,6 +31,15 @@ pause() {
 	wait $!
 }
 
+# Prints the first name of the guard's list as a word for the shell, or NAME if that backup has no point.
+quote_newest() {
+	newest=$(printf '%s\n' "$1" | sed -n '1s/  [0-9][^ ]*$//p')
+	case $newest in
+	*[!A-Za-z0-9._-]*) printf "'%s'" "$(printf %s "$newest" | sed "s/'/'\\\\''/g")" ;;
+	*) echo "${newest:-NAME}" ;;
+	esac
+}
+
 explain_way_back() {
 	say '' 'The records are gone, so the broker does not start. If their volume is only missing, bring it back. Otherwise:' \
 	    '    docker compose stop' \
@@ -58,7 +67,7 @@ run_guard() {
 	rm -f $mark
 	if [ $status = 8 ]; then
 		say "$found"
-		explain_way_back "$(echo "$found" | awk 'NR == 1 { print $2 ~ /^[0-9]/ ? $1 : "NAME" }')"
+		explain_way_back "$(quote_newest "$found")"
 	else
 		say "The broker has no records, and does not start until $root shows whether it has a backup." \
 		    'Check the destination and the file .env, then repeat "docker compose up -d".'
