@@ -45,11 +45,11 @@ docker() {
 	timeout --foreground 20m docker-compose --progress quiet "${@:2}"
 }
 
-# display TEXT: prints the page's display that has this text; for a session, only its commands.
+# display TEXT [PAGE]: prints the page's display that has this text; for a session, only its commands.
 display() {
 	PYTHONPATH=$top/tests/examples python3 -B -c 'import sys, manual
-text = manual.Display("logbroker-containers.7", sys.argv[1]).text()
-print("".join(manual.split_commands(text)) if text.startswith("$ ") else text, end="")' "$1"
+text = manual.Display(sys.argv[2], sys.argv[1]).text()
+print("".join(manual.split_commands(text)) if text.startswith("$ ") else text, end="")' "$1" "${2:-logbroker-containers.7}"
 }
 
 # follow TEXT [SED_SCRIPT]: runs the commands of that display, and keeps their output for said.
@@ -116,11 +116,67 @@ go_back() {
 	all_is_well
 }
 
+add_mailer() {
+	follow 'orders = 2'
+	display 'import signal' >app/mailer.py
+	display 'mailer:' >compose.override.yaml
+	docker compose up -d
+}
+
 # lose VOLUME: only the containers that use it go with it.
 lose() {
 	docker compose stop
 	save_output
 	podman volume rm -f "logbroker_$1"
+}
+
+# An editor may write no newline after the last line of .env.
+a_copy_of_the_folder_runs_a_python_consumer() {
+	cp -r . "$work/copy"
+	cd "$work/copy"
+	printf 'BACKUP_NAME="my 2nd shop"\nLOGBROKER_SOURCE=%s' "$work/tree" >.env
+	docker compose up -d
+	add_mailer
+	await curl -fsS -d one $gateway/topics/orders/0
+	await logged mailer '^one$'
+}
+
+# mailer_has_printed RECORDS
+mailer_has_printed() {
+	[ "$(podman logs logbroker-mailer-1 2>/dev/null | xargs)" = "$1" ]
+}
+
+a_replay_passes_a_record_that_was_damaged_before_its_backup() {
+	local segment
+	cd "$work/copy"
+	docker compose stop mailer backup
+	curl -fsS -d rots $gateway/topics/orders/0
+	curl -fsS -d three $gateway/topics/orders/0
+	segment=$(podman volume inspect --format '{{.Mountpoint}}' logbroker_records)/orders-0/00000000000000000000.log
+	printf X | dd of="$segment" bs=1 seek="$(grep -abo rots "$segment" | cut -d: -f1)" conv=notrunc
+	docker compose up -d
+	await logged backup 'offset 1 is damaged'
+	follow 'logbroker repair'
+	said 'dropped offset 1'
+	await logged backup 'up to date, in the folder 000002'
+	display skippable_gaps logbroker-operations.7 | sed s/events/orders/ >>conf/broker.ini
+	docker compose exec -T broker logbroker reload
+	await logged mailer '^three$'
+	[ "$(docker compose exec -T broker logbroker consume --on-gap earliest orders | xargs)" = 'one three' ]
+	follow 'seek --checkpoint' 's/stop consumer/rm -fs mailer/; s/sample/mailer/; s/events/orders/'
+	await mailer_has_printed 'one three'
+}
+
+the_guard_prints_a_command_that_restores_a_name_with_blanks() {
+	cd "$work/copy"
+	docker compose down -v
+	guard_refuses "'my 2nd shop'"
+	follow 'restore first' "s/first/'my 2nd shop'/"
+	await logged backup 'up to date'
+	[ -d backup/second ]
+	curl -fsS -d four $gateway/topics/orders/0
+	await mailer_has_printed four
+	docker compose down -v
 }
 
 # There is no network, but images.sh has left the layers.
@@ -313,10 +369,7 @@ the_drill_restores_each_record() {
 a_python_consumer_reads_a_new_topic_and_survives_the_way_back() {
 	local name
 	name=$(print_name)
-	follow 'orders = 2'
-	display 'import signal' >app/mailer.py
-	display 'mailer:' >compose.override.yaml
-	docker compose up -d
+	add_mailer
 	await curl -fsS -d one $gateway/topics/orders
 	await logged mailer '^one$'
 	[ "$(inspect mailer '{{.Config.User}} {{.HostConfig.ReadonlyRootfs}}')" = '9092:9092 true' ]
@@ -354,11 +407,14 @@ stop_bucket() {
 }
 
 a_few_lines_send_the_backup_to_an_encrypted_bucket() {
+	printf COMPOSE_PROJECT_NAME=logbroker >.env
 	mkdir -p "$work/certs" "$work/served/shop-backup"
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=bucket -addext subjectAltName=IP:$bucket \
 	    -keyout "$work/certs/private.key" -out "$work/certs/public.crt"
 	start_bucket
 	follow 'rclone obscure'
+	grep -qx COMPOSE_PROJECT_NAME=logbroker .env
+	[ "$(stat -c %a .env)" = 600 ]
 	sed -i "s|=https:.*|=https://$bucket:9000|; s/=KEY_ID/=owner/; s/=SECRET/=made-up-key/" .env
 	sed -i "s/=PASSWORD/=$(tail -n 1 "$work/said")/" .env
 	cp "$work/certs/public.crt" conf/ca.pem
@@ -505,6 +561,10 @@ check_all() {
 	check a_new_volume_works_for_any_user_in_group_0
 	check the_service_for_ci_becomes_healthy
 	check the_image_runs_alone
+
+	check a_copy_of_the_folder_runs_a_python_consumer
+	check a_replay_passes_a_record_that_was_damaged_before_its_backup
+	check the_guard_prints_a_command_that_restores_a_name_with_blanks
 
 	check the_file_works_unedited
 	check the_services_are_confined
