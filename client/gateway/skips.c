@@ -75,6 +75,7 @@ skips_put_headers(const struct skips *skips, struct output *head)
 		return;
 	output_print(head, "Logbroker-Skipped: %" PRId64 "\r\nLogbroker-Skipped-Offsets: ", skips->count);
 	for (size_t i = 0; i < MIN(length, LISTED_MAX); i++)
-		output_print(head, "%s%d:%" PRId64 "-%" PRId64, i > 0 ? "," : "", list[i].partition, list[i].start, list[i].end - 1);
+		output_print(head, "%s%d:%" PRId64 "-%" PRId64, i > 0 ? "," : "", list[i].partition, list[i].start,
+		    list[i].end - 1);
 	output_print(head, "%s\r\n", length > LISTED_MAX ? ",..." : "");
 }

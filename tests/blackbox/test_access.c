@@ -97,8 +97,8 @@ try_each_request(int fd, const struct topic_row *topic, int32_t partition)
 	expect_answer(fd, &request, topic->read);
 	wire_put_fetch(&request, 3, topic->name, partition, 0, 100, 1, 1);
 	expect_answer(fd, &request, topic->read);
-	for (int16_t key = FIND; key <= (broker_is_serve() ? FIND : GAP); key += GAP - FIND) {
-		wire_begin(&request, key, 1, 4);
+	for (int key = FIND; key <= (broker_is_serve() ? FIND : GAP); key += GAP - FIND) {
+		wire_begin(&request, (int16_t)key, 1, 4);
 		wire_put_name(&request, topic->name);
 		wire_put_i32(&request, partition);
 		wire_put_i64(&request, 0);

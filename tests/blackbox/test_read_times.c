@@ -276,7 +276,7 @@ END_TEST
 static void
 note_gap(void *context, const struct lb_found *gap, const struct lb_error *error)
 {
-	snprintf(context, LB_ERROR_TEXT_BYTES, "%s", error != NULL ? error->text : gap->lower == 0 && gap->upper == 0 ? "none" : "gap");
+	snprintf(context, LB_ERROR_TEXT_BYTES, "%s", error != NULL ? error->text : gap->upper == 0 ? "none" : "gap");
 }
 
 START_TEST(a_connection_asks_for_gaps)

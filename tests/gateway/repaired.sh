@@ -8,6 +8,8 @@ set -u
 . "$(dirname "$0")/../kit/shell.sh"
 # shellcheck source=tests/kit/gaps.sh
 . "$(dirname "$0")/../kit/gaps.sh"
+# shellcheck source=tests/kit/wallclock.sh
+. "$(dirname "$0")/../kit/wallclock.sh"
 
 all_gaps=0:7-7,0:40-59,0:100-104,1:3-3
 
@@ -78,7 +80,7 @@ the_tool_stops_at_a_gap_and_names_the_next_offset() {
 	serve
 	has_status 8 logbroker consume --from 8 t/0 2>said.err >got
 	print_records 0 8-39 | cmp - got
-	grep -q 't/0 at offset 40: .*before offset 60' said.err
+	grep -q 't/0 at offset 40: .*before offset 60; repair has accepted the loss' said.err
 	grep -q -- '--on-gap earliest' said.err
 	logbroker consume --on-gap earliest --from 45 --to 50 t/0 2>&1 | grep -q 'skipped 5 records; going on at offset 50'
 	stop_broker
@@ -162,7 +164,7 @@ a_read_without_on_gap_gets_410_and_the_next_offset() {
 	refuses '/0?offset=45' 410 'offset 45 is lost in partition 0; go on at offset 60; add on_gap=earliest'
 	refuses '/records?offset=0:105,1:3' 410 'offset 3 is lost in partition 1; go on at offset 4'
 	[ "$(header Logbroker-Partition)" = 1 ]
-	refuses '/0?offset=8&until=now' 410 'offset 40 is lost in partition 0; go on at offset 60'
+	refuses '/0?offset=8&until=now' 410 'offset 40 is lost in partition 0; the next record is at offset 60; add'
 	refuses '/0?offset=100&live=sse' 410 'go on at offset 105'
 	get '/offsets?offset=0:45,1:3' | grep -qx 0:45,1:3
 	stop_broker
@@ -185,6 +187,26 @@ a_position_of_another_log_is_refused_before_the_gap() {
 	done
 	has_status 8 logbroker consume --on-gap earliest --checkpoint position t/0 2>said.err
 	grep -q 'not the log' said.err
+	stop_broker
+}
+
+# The log grows between the refusal of the FETCH and the METADATA that should explain it.
+an_offset_beyond_the_end_is_no_gap() {
+	local gateway workers
+	serve
+	get '/1?offset=9' >/dev/null
+	gateway=$(pgrep -P "$broker" loggateway)
+	mapfile -t workers < <(pgrep -P "$broker" logworker)
+	kill -STOP "${workers[@]}"
+	get '/1?offset=11' -v >/dev/null 2>curl.err &
+	await grep -qs '^> GET' curl.err
+	await is_asleep "$gateway"
+	kill -STOP "$gateway"
+	kill -CONT "${workers[@]}"
+	print_records 1 10-12 | logbroker produce t/1
+	kill -CONT "$gateway"
+	wait $!
+	[ "$(metric 'requests_total{api="gap",code="NONE"}')" = 0 ]
 	stop_broker
 }
 
@@ -297,7 +319,7 @@ waits_at() {
 	local path
 	rm -f said.err
 	logbroker follow --on-gap earliest --from "$1" t/0 2>said.err >got &
-	await grep -qs retrying said.err
+	await grep -qs 'retrying.*logbroker verify' said.err
 	for path in '/records?' '/records?limit=0&' '/offsets?'; do
 		get "${path}on_gap=earliest&offset=0:$1,1:10" >/dev/null
 		[ "$(header Logbroker-Closed-Partitions) $(header Logbroker-Skipped)" = '0 ' ]
@@ -366,6 +388,7 @@ check a_page_skips_only_before_its_first_record
 check a_read_without_records_skips_no_later_gap
 check a_read_without_on_gap_gets_410_and_the_next_offset
 check a_position_of_another_log_is_refused_before_the_gap
+check an_offset_beyond_the_end_is_no_gap
 check only_topics_with_the_key_are_asked_for_gaps
 check an_export_counts_its_gaps_in_its_head
 check an_export_ignores_the_gaps_after_its_end

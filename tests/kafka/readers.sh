@@ -9,7 +9,7 @@ start_serve() {
 	start_mock 1
 	mock_topic t 2
 	put_in_kafka "$@"
-	printf '[topics]\nt = 2\n' >broker.ini
+	printf '[topics]\nt = 2\n%s' "${topic_keys:-}" >broker.ini
 	logbroker-kafka serve -F kafka.conf -f broker.ini --no-old-data --listen 127.0.0.1:0 2>serve.err &
 	await grep -qs '^ready:' serve.err
 	LOGBROKER_ADDR=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' serve.err)
@@ -53,6 +53,14 @@ a_reader_gets_the_records_before_a_gap_and_then_its_end() {
 		answers 200 c "/records?offset=0:5$parameters"
 	done
 	answers 409 'offset 7 was beyond the end' '/records?offset=0:7'
+}
+
+# serve does not know GAP.
+skippable_gaps_changes_nothing() {
+	topic_keys=$'[topic t]\nskippable_gaps = yes\n' start_gateway a b '' '' '' c
+	answers 200 c '/0?offset=5&until=now'
+	answers 200 0:3 '/offsets?offset=0:3&on_gap=earliest&partitions=0'
+	answers 500 "$gap" '/0?offset=2&on_gap=earliest'
 }
 
 a_position_in_a_gap_is_valid() {
@@ -135,6 +143,7 @@ check_together a_report_without_kafka_is_incomplete
 if [ "${WITH_GATEWAY:-}" != no ] && hash curl python3; then
 	check_together a_reader_gets_the_records_before_a_gap_and_then_its_end
 	check_together a_position_in_a_gap_is_valid
+	check_together skippable_gaps_changes_nothing
 	check_together a_period_that_ends_before_a_gap_is_complete
 	check_together a_stream_names_a_gap_that_appears_later
 	check_together a_consumer_names_the_command_that_passes_a_gap

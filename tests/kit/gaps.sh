@@ -33,6 +33,7 @@ accept_losses() {
 }
 
 # Leaves the whole topic in the directory "whole", and the repaired one in "data". No broker runs afterwards.
+# shellcheck disable=SC2034 # start_broker reads them
 make_gaps() {
 	local topics=$'t = 2\n[log]\nsegment_bytes = 2000' supervisor=logsupervisor
 	start_broker
