@@ -132,8 +132,7 @@ verb_report_failure(const struct options *options, const struct lb_error *error)
 		return TOOL_REFUSED;
 	tool_say("%s%s%s", error->text, named ? "" : ": ", named ? "" : lb_code_name(error->code));
 	if (error->code == LB_STORAGE_FAILURE)
-		tool_say("a partition cannot be opened, read or written; the broker's log names it and says why; "
-		    "to list lost records, run logbroker verify on the data directory");
+		tool_say("a partition cannot be opened, read or written; the broker's log names it and says why");
 	if (error->code == LB_CORRUPT_RECORD && error->offset >= 0 && options->checkpoint != NULL)
 		tool_say("to skip this record, run %s %s/%d --to %" PRId64 "; to list all damage, run logbroker verify "
 		    "on the data directory", verb_format_seek(options, options->checkpoint), error->topic, (int)error->partition,

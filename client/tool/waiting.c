@@ -21,7 +21,8 @@ report_unreadable(const struct lb_subscription *subscription, const char *prefix
 
 	for (size_t n = 0; lb_subscription_waiting(subscription, n, &cause) != LB_OK; n++) {
 		if (cause.code == LB_STORAGE_FAILURE) {
-			tool_say("%s: %s", prefix, cause.text);
+			tool_say("%s: %s; if records are lost, logbroker verify on the data directory says how to go on", prefix,
+			    cause.text);
 			any = true;
 		}
 	}

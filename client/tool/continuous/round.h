@@ -26,7 +26,7 @@ void round_free(struct round *round);
 struct round_census {
 	size_t copied, continued, unavailable, other;
 	int64_t log_bytes;	/* of all logs */
-	const char *gone;	/* one that the broker no longer has, or that is excluded now; NULL: none */
+	const char *gone;	/* the name of one that the broker no longer has, or that is excluded now; NULL: none */
 	bool has_shrunk;	/* its topic still exists, so a broker would refuse the restored folder */
 };
 
