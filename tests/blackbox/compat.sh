@@ -199,13 +199,52 @@ readers_wait_at_a_gap() {
 	make_gaps
 	cp "$1/logsupervisor" .
 	ln -s "$build/loggateway" "$2/logworker" .
-	topics=$'t = 2\n'$(print_gateway_section)$'\n[log]\n'${4:-} supervisor=$PWD/logsupervisor start_broker
-	"$3/logbroker" follow --on-gap earliest t/0 >got 2>follow.err &
+	topics=$'t = 2\n'$(print_gateway_section)${4:+$'\n[log]\n'$4} supervisor=$PWD/logsupervisor start_broker
+	"$3/logbroker" follow --from 0 --on-gap earliest t/0 >got 2>follow.err &
 	await grep -qs 'retrying.* offset 7' follow.err
 	print_records 0 0-6 | cmp - got
 	"$3/logbroker" consume --from 60 -n 40 t/0 | cmp - <(print_records 0 60-99)
 	ask_gateway '/topics/t/records?offset=0:7,1:4&on_gap=earliest&limit=0' --dump-header head
 	grep -q "^Logbroker-$([ -n "${4:-}" ] && echo Skipped: 1 || echo Closed-Partitions: 0)" head
+	stop_broker
+}
+
+# write_one_round TOOL_DIRECTORY FIRST LAST: appends these numbers as records, and backs them up.
+write_one_round() {
+	local writer points
+	points=$(find pieces -name '*.point' | wc -l)
+	seq "$2" "$3" | logbroker produce t
+	"$1/logbroker" backup --continuous --state state pieces 2>>writer.err &
+	writer=$!
+	await has_more_points "$points"
+	kill $writer
+	wait $writer
+}
+
+has_more_points() {
+	[ "$(find pieces -name '*.point' | wc -l)" -gt "$1" ]
+}
+
+# restores_numbers TOOL_DIRECTORY LAST
+restores_numbers() {
+	rm -rf restored
+	"$1/logbroker" restore pieces restored >restore.err 2>&1
+	logbroker dump --payload -o jsonl restored/t-0 2>dump.err | grep -oP '"(payload|value)":"\K[0-9]+' | cmp - <(seq "$2")
+}
+
+# Neither tool makes a second full copy, which would be a second folder.
+the_writers_continue_each_other() {
+	local topics='t = 1' first_bytes
+	mkdir pieces
+	start_broker
+	write_one_round "$release" 1 100000
+	first_bytes=$(cat pieces/*/*/* | wc -c)
+	write_one_round "$build" 100001 100100
+	restores_numbers "$release" 100100
+	write_one_round "$release" 100101 100200
+	restores_numbers "$build" 100200
+	[ "$(find pieces -mindepth 1 -maxdepth 1 -type d | wc -l)" -eq 1 ]
+	[ "$(cat pieces/*/*/* | wc -c)" -lt $((first_bytes * 11 / 10)) ]
 	stop_broker
 }
 
@@ -587,6 +626,7 @@ check_release() {
 		check journals_survive_another_version "$release" "$build" a b # two workers on both sides
 		check journals_survive_another_version "$build" "$release" a b
 	fi
+	[ ! -d "$release/client/tool/continuous" ] || check the_writers_continue_each_other
 	if [ "$3" = 1.11.0 ]; then # the last release without GAP
 		check readers_wait_at_a_gap "$release" "$build" "$build"
 		check readers_wait_at_a_gap "$release" "$release" "$build"
