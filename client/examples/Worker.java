@@ -204,7 +204,7 @@ public class Worker {
     private static void reportSkipped(HttpResponse<?> page) {
         String skipped = header(page, "Logbroker-Skipped");
         if (!skipped.isEmpty()) {
-            System.err.println("retention removed " + skipped + " unread records");
+            System.err.println("skipped " + skipped + " records that retention removed or that are lost");
         }
     }
 

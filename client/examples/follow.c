@@ -4,6 +4,7 @@
  * a file per partition, replaced as a whole so that it always holds a position: write aside, force, rename, force the
  * directory. Its second line identifies the last record, so that the next run stops if the log was restored or replaced.
  * It also stops if retention has removed unread records. To go on, remove the partition's file: it then reads from the log start.
+ * At a skippable gap, it stops and names the next offset. To go on, replace the file's content with that offset.
  *
  *   cc follow.c $(pkg-config --cflags --libs liblogbroker) -o follow
  *   mkdir positions

@@ -220,6 +220,7 @@ class Loader:
         self.follower = self.topic.follow(position=position, limit=BATCH_RECORDS, until=self.until, name=self.name)
         if self.is_stopped:
             return True
+        # The follower warns of records that retention has removed or that a skippable gap has lost, and goes on.
         for batch in self.follower:
             if not self.tables.store(batch, position):
                 return False

@@ -308,7 +308,7 @@ func Follow(ctx context.Context, address, positionFile string, handle func([]Rec
 		}
 		live = "&live=long-poll"
 		if skipped := answer.Header.Get("Logbroker-Skipped"); skipped != "" {
-			log.Printf("skipped %s records that retention removed", skipped)
+			log.Printf("skipped %s records that retention removed or that are lost", skipped)
 		}
 		if now := answer.Header.Get("Logbroker-Closed-Partitions"); now != closed {
 			log.Printf("partitions that are closed or at a gap: [%s]", now)

@@ -207,7 +207,8 @@ export async function* follow(url, positionFile) {
 			throw new Error(
 				`${error.message} (position file: ${positionFile}; without it, reading begins at the start)`);
 		});
-		if (headers["logbroker-skipped"]) warn(`skipped ${headers["logbroker-skipped"]} records that retention removed`);
+		const skipped = headers["logbroker-skipped"];
+		if (skipped) warn(`skipped ${skipped} records that retention removed or that are lost`);
 		if (closed !== (closed = headers["logbroker-closed-partitions"]))
 			warn(`partitions that are closed or at a gap: ${closed ?? "none"}`);
 		if (body) yield body.trimEnd().split("\n").map(decodeRecord);

@@ -219,7 +219,7 @@ def follow(url: str, position_file: str) -> Iterator[list[Record]]:
         if not live:  # a 204 has no body to show that it is complete, so ask again without waiting
             continue
         if skipped := answer.getheader("Logbroker-Skipped"):
-            log.warning("skipped %s records that retention removed", skipped)
+            log.warning("skipped %s records that retention removed or that are lost", skipped)
         if closed != (closed := answer.getheader("Logbroker-Closed-Partitions")):
             log.warning("partitions that are closed or at a gap: %s", closed or "none")
         if body:

@@ -317,6 +317,8 @@ class Relay:
             if error.status == 409:
                 log_end = self.topic.offsets("now", timeout=TIMEOUT_SECONDS)[partition]
                 problem = f"ends at offset {log_end}, before the expected end {end}, as after a restore of the broker"
+            elif gap := re.search(r": 410 .*; go on at offset ([0-9]+)", str(error)):
+                problem = f"has a gap before offset {gap[1]}, after the expected end {end}, so it is unknown which rows were sent"
             elif error.status == 410:
                 log_start = self.topic.offsets(timeout=TIMEOUT_SECONDS)[partition]
                 problem = f"starts at offset {log_start}, after the expected end {end}, so it is unknown which rows were sent"

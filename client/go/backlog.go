@@ -32,7 +32,7 @@ type backlog struct {
 	hasHandled bool
 }
 
-// fetch returns the next page. It returns errFinished at the ends, and status 410 if retention has overtaken the position.
+// fetch returns the next page. It returns errFinished at the ends, and status 410 if the next record is removed or lost.
 func (b *backlog) fetch(ctx context.Context, pages *pager, position string) (page, *Error) {
 	start := "&offset=" + url.QueryEscape(position)
 	if b.unread == nil {

@@ -25,7 +25,7 @@ const (
 	progressWait = 30 * time.Second
 )
 
-var errRemoved = errors.New("retention has removed the next record")
+var errRemoved = errors.New("the next record is removed or lost")
 
 // A Consumer calls a function for each record, and then saves its place. It suits work that should seldom be repeated, such as
 // sending mail. After a crash of the program, only the current record comes again; after a power cut, about a second of work.
@@ -97,9 +97,9 @@ func (t *Topic) NewConsumer(dir string, opts ...Option) (*Consumer, error) {
 //
 // When ctx ends, Run returns nil after the current record. So handle gets a context that has the values of ctx, but never ends.
 //
-// Run waits through outages and goes on after retention, with warnings. With WithUntil, it returns nil when its share has reached
-// that time. It then returns ErrUnavailable for a closed partition, or after 30 seconds without an answer or a lock. It does so too
-// if the deadline of ctx passes in an outage, or cuts a request when no record was handled in the last second.
+// Run waits through outages and goes on after retention or a skippable gap, with warnings. With WithUntil, it returns nil when its
+// share has reached that time. It then returns ErrUnavailable for a closed partition, or after 30 seconds without an answer or a
+// lock. It does so too if the deadline of ctx passes in an outage, or cuts a request when no record was handled in the last second.
 //
 // A Consumer runs only once.
 func (c *Consumer) Run(ctx context.Context, handle func(context.Context, Record) error) (err error) {
@@ -261,7 +261,7 @@ func (c *Consumer) choosePoll() string {
 	return longPoll
 }
 
-// settle has the gateway check the places, move them past removed records, and turn times into offsets. It saves the result.
+// settle has the gateway check the places, move them past removed or lost records, and turn times into offsets. It saves them.
 func (c *Consumer) settle(ctx context.Context) *Error {
 	closed := strings.Split(c.gateway.closedPartitions, ",")
 	for partition, file := range c.held {

@@ -156,7 +156,7 @@ func (g *gateway) warnOfSkip(a *answer) (skipped int64) {
 	if skipped, _ = strconv.ParseInt(a.header.Get("Logbroker-Skipped"), 10, 64); skipped > 0 {
 		ranges := a.header.Get("Logbroker-Skipped-Offsets")
 		where := skippedRange.ReplaceAllString(ranges, " offsets $2 to $3 in partition $1")
-		g.warnings.write("%s: skipped %d records that retention has removed%s", g.name, skipped,
+		g.warnings.write("%s: skipped %d records that retention has removed or that are lost%s", g.name, skipped,
 			strings.TrimSuffix(":"+where, ":"))
 	}
 	return skipped

@@ -135,7 +135,7 @@ export interface StoredRecord extends Place {
 export interface Batch extends Array<StoredRecord> {
 	/** Where a follower continues after these records. */
 	position: string;
-	/** How many records retention removed before the follower could read them. */
+	/** How many unread records were skipped since the previous batch, because of retention or a skippable gap. */
 	skipped: number;
 }
 
@@ -156,7 +156,10 @@ export class Topic {
 	/** Resolves when all records are stored. They are sent in one request of at most 16 MiB. */
 	appendMany(records: Iterable<Data>, options?: AppendManyOptions): Promise<void>;
 
-	/** Yields the records up to the ends that it saw first, or throws. The timeout applies to each page. */
+	/**
+	 * Yields the records up to the ends that it saw first, or throws. The timeout applies to each page.
+	 * At a skippable gap it throws Refused with status 410, whose message has the next offset.
+	 */
 	read(options?: ReadOptions): AsyncIterableIterator<StoredRecord>;
 
 	/** Rejects with Unavailable if a partition is closed. */

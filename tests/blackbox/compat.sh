@@ -474,9 +474,18 @@ library_works_with_gateway() {
 	stop_broker
 }
 
-seek_moves_the_released_readers() {
+# run_released_libraries ROW...
+run_released_libraries() {
 	[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
-	LOGBROKER_BUILD=$build python3 "$top/tests/libraries/run.py" --release "$release" ':53-*' ':54-*'
+	LOGBROKER_BUILD=$build python3 "$top/tests/libraries/run.py" --release "$release" "$@"
+}
+
+seek_moves_the_released_readers() {
+	run_released_libraries ':53-*' ':54-*'
+}
+
+the_released_libraries_pass_skippable_gaps() {
+	run_released_libraries ':55-*'
 }
 
 check_libraries() {
@@ -631,6 +640,7 @@ check_release() {
 		check readers_wait_at_a_gap "$release" "$build" "$build"
 		check readers_wait_at_a_gap "$release" "$release" "$build"
 		check readers_wait_at_a_gap "$build" "$build" "$release" 'skippable_gaps = yes'
+		check the_released_libraries_pass_skippable_gaps
 	fi
 	[ ! -d "$release/tests/libraries" ] || check_libraries
 	[ "$3" != 1.10.0 ] || check seek_moves_the_released_readers # the last release without seek

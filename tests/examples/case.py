@@ -14,10 +14,12 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 from relay import Relay
 from table import VARIANTS, Row
 
+KIT = Path(__file__).resolve().parents[1] / "kit"
 NATIVE_PORT, HTTP_PORT = 19092, 19094  # the broker's own ports, which bypass the relay
 PATIENCE_SECONDS = 300  # for the steps that set a mishap up; on a slow disk, the first start of a browser takes minutes
 
@@ -154,6 +156,15 @@ class Broker:
         """The broker must be stopped."""
         shutil.rmtree(self.data)
         run("logbroker", "restore", "backup", str(self.data))
+
+    def make_gaps(self) -> list[list[Any]]:
+        """Gives the stopped broker the two partitions of tests/kit/gaps.sh. Returns partition, offset and text of each survivor."""
+        script = 'set -e; . "$0/shell.sh"; . "$0/gaps.sh"; mkdir gaps; cd gaps; make_gaps >&2; print_survivors 0 1'
+        survivors = run("bash", "-c", script, str(KIT)).decode().split()
+        shutil.rmtree(self.data)
+        for partition in 0, 1:
+            shutil.copytree(f"gaps/data/t-{partition}", self.data / f"events-{partition}")
+        return [[*map(int, text.split("-")), text] for text in survivors]
 
     def set_partitions(self, topic: str, count: int) -> None:
         """The broker must be stopped."""

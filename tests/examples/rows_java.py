@@ -7,7 +7,7 @@ import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from socketserver import TCPServer
@@ -81,10 +81,10 @@ class FailingRecord(Role):
     mishaps = ("drill",)
 
     @staticmethod
-    def read_lag() -> int:
+    def read_lag(partitions: int = 8) -> int:
         report = run("logbroker", "topics", "-o", "prometheus", "--checkpoint", "position", "events").decode()
         lags = re.findall(r"(?m)^logbroker_checkpoint_lag_records\{.*\} (\d+)$", report)
-        if len(lags) != 8:
+        if len(lags) != partitions:
             raise Failure(f"the report lacks a partition:\n{report}")
         return sum(map(int, lags))
 
@@ -328,6 +328,23 @@ def a_closed_partition_is_reported_once(case: Case) -> None:
         raise Failure("it must report partition 3 once, and read the others")
 
 
+def skippable_gaps_are_passed_and_counted_once(case: Case) -> None:
+    case.broker.process.terminate()
+    case.broker.await_end()
+    records = case.broker.make_gaps()
+    case.broker.start()
+    case.start()
+    require(lambda: case.has_ended() or case.stdout() and FailingRecord.read_lag(2) == 0, "a position after the last gap")
+    case.broker.append("events", 0, [b"next"])
+    records.append([0, 105, "next"])
+    await_lines(case, len(records))
+    lines = sorted(case.stdout().decode().splitlines(), key=lambda line: line[0])
+    if lines != ["\t".join(map(str, record)) for record in sorted(records)]:
+        raise Failure(f"it must print exactly the survivors and the next record: {lines}")
+    if sum(map(int, re.findall(r"skipped (\d+) records .* lost", case.stderr()))) != 27:
+        raise Failure("it must report 27 lost records")
+
+
 def the_position_file_names_the_reader(case: Case) -> None:
     case.start()
     name = b" billing___mail.of-all-our-custom\n"
@@ -362,7 +379,7 @@ def make_drill(name: str, edits: dict[str, str], *checks: Callable[[Case], None]
 ROWS = [
     make_row("follow", Follower(),
              expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES,
-                    retention=REPORTS.saying(r"retention removed \d+"), restore=ENDS.saying("409 in partition .*--at-most")),
+                    retention=REPORTS.saying(r"skipped \d+ records"), restore=ENDS.saying("409 in partition .*--at-most")),
              FOLLOW, {}),
     # The GET leaves an open connection. If a client repeats a POST by itself, it does so on a reused connection.
     make_row("append", Append(makes=lambda count: [b"%d" % (n + 1) for n in range(count)]),
@@ -387,6 +404,7 @@ ROWS = [
     make_drill("gather", {"MILLISECONDS = 250": "MILLISECONDS = 3_600_000"}, records_gather_only_at_the_end_of_the_log),
     make_drill("size", CARELESS_CLIENT, a_short_body_is_read_again),
     make_drill("closed", {}, a_closed_partition_is_reported_once),
+    replace(make_drill("gaps", {}, skippable_gaps_are_passed_and_counted_once), partitions=2, ini="[log]\nskippable_gaps = yes"),
     make_row("failure", FailingRecord(), expect(drill=SURVIVES), f"LC_ALL=C {FOLLOW}".replace(URL, f"{URL}/"),
              {"System.out.write(": 'if (record.length == 3) throw new Exception("bad"); System.out.write(',
               "live=long-poll": "live=long-poll&timeout=1"}),

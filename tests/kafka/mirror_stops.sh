@@ -3,6 +3,8 @@
 
 # shellcheck source=tests/kafka/mirror_kit.sh
 . "$(dirname "$0")/mirror_kit.sh"
+# shellcheck source=tests/kit/gaps.sh
+. "$(dirname "$0")/../kit/gaps.sh"
 
 an_unsuitable_topic_is_refused() {
 	start_both 1
@@ -51,6 +53,45 @@ a_damaged_record_ends_the_copy_just_before_it() {
 	printf x | dd of=data/t-0/00000000000000000000.log bs=1 seek=26 conv=notrunc status=none
 	gives 6 'offset 2 is damaged' mirror
 	gives 7 ' 2 records' verify
+}
+
+# The steps of logbroker-kafka(8). The mock cannot delete a topic, so a new cluster takes its place.
+a_gap_ends_the_copy_until_a_trim_and_a_recopy() {
+	make_gaps
+	start_both 2 skippable_gaps=yes
+	gives 6 't/0: .*offset 7 is damaged or missing.* trim past it' mirror
+	logbroker consume --on-gap earliest --to 105 t/0 2>consume.err | cmp - <(print_survivors 0)
+	logbroker consume --on-gap earliest --to 4 t/1 2>consume.err | cmp - <(print_records 1 0-2)
+	logbroker trim --before 105 --apply t/0 >trim.err
+	logbroker trim --before 4 --apply t/1 >trim.err
+	gives 8 'delete it and mirror again' mirror
+	rm -r mock.{topics,commands,answers}
+	start_mock 1
+	print_records 0 105-106 | append 0
+	start_mirror t
+	await_copy
+	grep -q 't/0: 2 records from offset 105 ' verb.err
+	grep -q 't/1: 6 records from offset 4 ' verb.err
+}
+
+# Kafka has the only copy of the lost record, so it must not need a recopy.
+a_gap_that_kafka_has_copied_needs_only_a_trim() {
+	start_both 1
+	print_records 0 0-9 | append 0
+	start_mirror t
+	await_copy
+	kill -TERM "$mirror"
+	wait "$mirror"
+	stop_broker
+	spoil_record 0 0 7
+	accept_losses
+	start_broker
+	logbroker trim --before 8 --apply t/0 >trim.err
+	print_records 0 10-10 | append 0
+	start_mirror t
+	await_copy
+	grep -q '3 records from offset 8 ' verb.err
+	has_status 1 grep ^start mock.topics/t
 }
 
 other_writers_are_refused_or_noticed() {
@@ -137,6 +178,8 @@ check_together an_oversize_record_ends_the_copy_just_before_it
 check_together a_refusal_by_kafka_names_the_setting
 check_together an_acknowledgement_without_an_offset_needs_only_a_restart
 check_together a_damaged_record_ends_the_copy_just_before_it
+check_together a_gap_ends_the_copy_until_a_trim_and_a_recopy
+check_together a_gap_that_kafka_has_copied_needs_only_a_trim
 check_together other_writers_are_refused_or_noticed
 check_together records_of_serve_are_not_appended_again
 check_together another_log_at_the_same_address_is_noticed

@@ -87,7 +87,7 @@ def a_follower_reports_retention_and_closed_partitions(scene: Scene) -> None:
     scene.proxy.otherwise = close_partitions
     follower.do("next")
     follower.do("next")
-    expect_warnings(scene, "NAME: skipped 37 records that retention has removed: offsets 1 to 37 in partition 0",
+    expect_warnings(scene, "NAME: skipped 37 records that retention has removed or that are lost: offsets 1 to 37 in partition 0",
                     f"NAME: {describe_closed('1,3')}")
 
 
@@ -158,7 +158,7 @@ def a_consumer_names_the_offsets_that_it_skips(scene: Scene) -> None:
         scene.trim(partition)
     catch_up(topic)
     catch_up(topic, directory="moved", position="0:28,2:7")
-    skipped = "NAME: skipped {} records that retention has removed: offsets {} to 29 in partition 0"
+    skipped = "NAME: skipped {} records that retention has removed or that are lost: offsets {} to 29 in partition 0"
     expect_warnings(scene, skipped.format(37, 0) + ", offsets 0 to 6 in partition 2", skipped.format(2, 28))
     same(sum("on_gap" in request.target and "28" in request.target for request in scene.proxy.requests), 1, "requests that skip")
 

@@ -5,6 +5,8 @@ set -u
 . "$(dirname "$0")/../clients/common.sh"
 # shellcheck source=tests/postgres/server.sh
 . "$here/server.sh"
+# shellcheck source=tests/kit/gaps.sh
+. "$top/tests/kit/gaps.sh"
 export PYTHONPATH=$top/client/python:$top/client/examples PYTHONDONTWRITEBYTECODE=1
 program=$top/client/examples/load_postgres.py
 relay_program=$top/client/examples/relay_postgres.py

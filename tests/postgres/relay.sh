@@ -552,6 +552,24 @@ retention_past_the_expected_end_stops_the_relay_until_the_manuals_step() {
 	log_has {1..5}
 }
 
+# The third record is lost. Its row is sent again, and so are the two before it.
+a_gap_past_the_expected_end_stops_the_relay_until_the_manuals_step() {
+	local segment=data/orders-0/00000000000000000000.log
+	relay_all
+	insert 1 5 1
+	start_paused_relay
+	kill_relay
+	stop_broker
+	printf x | dd of=$segment bs=1 seek="$(grep -abo '"data":3' $segment | cut -d : -f 1)" conv=notrunc status=none
+	accept_losses
+	log_keys+=$'\nskippable_gaps = yes' start_gateway
+	start_relay
+	relay_fails_with 'partition 0 has a gap before offset 3, after the expected end 0'
+	set_expected_end 3
+	relay_all
+	[ "$(logbroker consume --on-gap earliest orders 2>consume.err | grep -oP '"data":\K[0-9]+' | xargs)" = '1 2 4 5 1 2 3' ]
+}
+
 more_partitions_are_used_only_after_the_manuals_step() {
 	relay_all
 	stop_broker
@@ -699,7 +717,8 @@ check with_servers a_failover_within_a_round_loses_nothing true
 check with_servers a_failover_within_a_round_loses_nothing relay_all
 check with_servers a_restored_broker_stops_the_relay_until_the_manuals_step
 check with_servers retention_past_the_expected_end_stops_the_relay_until_the_manuals_step
-more_topics='orders = 2' check with_servers more_partitions_are_used_only_after_the_manuals_step
+more_topics='orders = 2' check with_servers a_gap_past_the_expected_end_stops_the_relay_until_the_manuals_step
+check with_servers more_partitions_are_used_only_after_the_manuals_step
 check with_servers another_topic_is_refused
 check with_servers a_name_stays_text_and_a_password_secret
 check with_servers two_first_starts_may_overlap_behind_a_pooler

@@ -33,6 +33,32 @@ tables_equal_the_log() {
 	[ -s log ] && cmp log rows
 }
 
+# Restarts the broker with the topic t of gaps.sh, whose records are JSON strings here.
+serve_gaps() {
+	print_records() {
+		local range
+		for range in "${@:2}"; do seq -f "\"$1-%088g\"" "${range%-*}" "${range#*-}"; done
+	}
+	stop_broker
+	rm -r data
+	make_gaps
+	more_topics='t = 2' log_keys='skippable_gaps = yes' start_gateway
+}
+
+# the_loader_gets_the_survivors_of_a_repair [OPTION...]: with --until, a second run loads the record after the last gap.
+the_loader_gets_the_survivors_of_a_repair() {
+	local topic=t
+	serve_gaps
+	start_loader "$@"
+	if [ $# -gt 0 ]; then wait "$loader"; else await grep -qs 'offsets 100 to 104' loader.err; fi
+	print_records 0 105-105 | logbroker produce t/0
+	[ $# -gt 0 ] || await slowly gives 89 'SELECT count(*) FROM orders'
+	[ "$(grep -oP 'skipped \K[0-9]+' loader.err | awk '{ sum += $1 } END { print sum }')" = 27 ]
+	if [ $# -gt 0 ]; then load_all; else stop_loader; fi
+	{ print_survivors 0; print_records 0 105-105; print_survivors 1; } |
+	    awk -F '["-]' -v OFS='|' '{ print $2, $3 + 0, $0, "good" }' | cmp - <(list_rows)
+}
+
 each_loader_has_its_own_name() {
 	local long=orders_of_all_our_customers_in_the_year_ database_name
 	database_name=$(sql 'SELECT current_database()')
@@ -499,6 +525,8 @@ check with_servers a_name_stays_text
 check with_servers an_outage_of_the_database_ends_the_loader
 check with_servers the_manual_loads_a_topic_and_shows_the_lag
 check with_servers the_database_outlives_a_restore_of_the_broker
+check with_servers the_loader_gets_the_survivors_of_a_repair
+check with_servers the_loader_gets_the_survivors_of_a_repair --until now
 check with_servers a_trickle_shares_commits
 check with_servers two_first_starts_may_overlap
 check with_servers two_first_starts_may_overlap start_pooler

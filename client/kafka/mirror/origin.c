@@ -151,8 +151,9 @@ origin_fetch(struct mirror *mirror, struct pair *pair, int64_t offset, struct lb
 			return 0;
 		fetch.max_bytes = (int32_t)(first->bytes + RECORD_HEADER_MAX_BYTES);
 	}
-	return pairs_fail(mirror, pair, KAFKA_EXIT_CORRUPTION, "the broker's record at offset %" PRId64 " is damaged or missing; "
-	    "run 'logbroker verify' on its data directory", offset);
+	return pairs_fail(mirror, pair, KAFKA_EXIT_CORRUPTION, "the broker's record at offset %" PRId64 " is damaged or missing, "
+	    "and a copy cannot skip it; run 'logbroker verify' on its data directory; then restore the record, or save the earlier "
+	    "ones and trim past it, as in DIAGNOSTICS of logbroker-kafka(8)", offset);
 }
 
 /* The precision falls with age, so that a log of any length needs only thousands of searches. */

@@ -39,7 +39,7 @@ class Backlog {
 	}
 
 	/**
-	 * Returns the next page, or nothing at the ends. Throws Refused with 410 if retention has overtaken the position.
+	 * Returns the next page, or nothing at the ends. Throws Refused with 410 if the next record is removed or lost.
 	 * @param {import("./page.cjs").Pages} pages @param {string} position
 	 */
 	async fetch(pages, position) {

@@ -231,7 +231,7 @@ class Consumer {
 		return `&offset=${partitions.map((partition) => `${partition}:${this.#getFile(partition).place}`)}`;
 	}
 
-	/** Lets the gateway check the places, resolve times and pass removed records. @param {number[]} partitions */
+	/** Lets the gateway check the places, resolve times and pass removed or lost records. @param {number[]} partitions */
 	async #settle(partitions) {
 		if (partitions.length === 0) return;
 		const query = `&on_gap=earliest${this.#encodePlaces(partitions)}`;

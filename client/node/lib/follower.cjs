@@ -167,7 +167,7 @@ class Follower {
 			if (!(error instanceof Refused) || error.status !== 410) throw error;
 		}
 		backlog.forgetOffsets();
-		// This checks the whole position, and skips removed records. A page that skipped could pass its end.
+		// This checks the whole position, and skips removed or lost records. A page that skipped could pass its end.
 		return this.#fetchFromAll(0);
 	}
 

@@ -138,7 +138,8 @@ class Gateway {
 	/** @param {Answer} answer */
 	#warnOfSkip({ headers: { "logbroker-skipped": count, "logbroker-skipped-offsets": ranges = "" } }) {
 		const where = ranges.replace(/(\d+):(\d+)-(\d+)/g, " offsets $2 to $3 in partition $1");
-		this.warn(`${this.name}: skipped ${count} records that retention has removed${where && ":"}${where}`);
+		const loss = `skipped ${count} records that retention has removed or that are lost`;
+		this.warn(`${this.name}: ${loss}${where && ":"}${where}`);
 	}
 
 	/**

@@ -33,7 +33,7 @@ class Backlog:
         self._last_progress = clock()
 
     async def fetch(self, framing: Framing, get: Get, position: str) -> Batch:
-        """Return the next page. Raise Stopped at the ends, and Refused with 410 if retention has overtaken the position."""
+        """Return the next page. Raise Stopped at the ends, and Refused with 410 if the next record is removed or lost."""
         start = f"&offset={quote(position, '')}"
         if self._unread is None:
             self._unread = await self._find_unread(Survey(self._gateway, get), start)
