@@ -217,8 +217,8 @@ write_one_round() {
 	"$1/logbroker" backup --continuous --state state pieces 2>>writer.err &
 	writer=$!
 	await has_more_points "$points"
-	kill $writer
-	wait $writer
+	kill "$writer"
+	wait "$writer"
 }
 
 has_more_points() {
