@@ -3,10 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "tests/gateway/tunnel.h"
+#include "tests/kit/admin.h"
 #include "tests/kit/fakebroker.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/web.h"
@@ -671,6 +673,14 @@ stop_behind_tunnel(void)
 	run_free(&alone);
 }
 
+static void
+step_tunnel(void)
+{
+	clockhold_advance(TUNNEL_STEP_MS);
+	web_expect_answer("OPTIONS /topics", NULL, NULL, 204, NULL);
+	tunnel_step(&tunnel);
+}
+
 /* Returns the time until the answer began, by the held clock. */
 static int
 ask_through_tunnel(const char *line, int status)
@@ -680,9 +690,7 @@ ask_through_tunnel(const char *line, int status)
 
 	for (; wire_silent(web.fd, 0); waited_ms += TUNNEL_STEP_MS) {
 		ck_assert_int_lt(waited_ms, 30000);
-		clockhold_advance(TUNNEL_STEP_MS);
-		web_expect_answer("OPTIONS /topics", NULL, NULL, 204, NULL);
-		tunnel_step(&tunnel);
+		step_tunnel();
 	}
 	ck_assert_msg(web_receive(&web) == status, "%s: %d after %d ms", line, web.status, waited_ms);
 	web_close(&web);
@@ -735,6 +743,35 @@ START_TEST(a_stuck_worker_behind_a_tunnel_is_noticed)
 }
 END_TEST
 
+/* The stream describes the topic twice a second, and then needs a longer time to find the loss again. */
+START_TEST(a_distant_stream_goes_on_beside_a_lost_segment)
+{
+	const struct broker_config config = { .topics = "t = 4\n", .log = "segment_bytes = 1KiB\n", .in_memory = true };
+	char command[2 * BROKER_PATH_BYTES], seen[8192] = "";
+	struct web stream;
+
+	broker_start(&broker, &config);
+	snprintf(command, sizeof(command), "export LOGBROKER_ADDR=unix:%s && seq 1000 | logbroker produce t/0 && "
+	    "echo survivor | logbroker produce t/1", broker.unix_path);
+	admin_run(&broker, command);
+	broker_stop(&broker);
+	admin_run(&broker, "rm data/t-0/00000000000000000000.log");
+	broker_restart(&broker, &config);
+	clockhold_stop();
+	clockhold_preload();
+	start_behind_tunnel(600, false);
+	stream = send_request("GET /topics/t/records?offset=0:0,1:0&live=sse", NULL);
+	for (int waited_ms = 0; strstr(seen, "survivor") == NULL; waited_ms += TUNNEL_STEP_MS) {
+		ck_assert_msg(waited_ms < 30000, "%s", seen);
+		step_tunnel();
+		recv(stream.fd, seen, sizeof(seen) - 1, MSG_PEEK | MSG_DONTWAIT);
+	}
+	web_close(&stream);
+	stop_behind_tunnel();
+	session_end();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -762,5 +799,6 @@ main(void)
 	tcase_add_test(failures, idle_connections_to_the_broker_are_closed_without_a_warning);
 	tcase_add_loop_test(failures, a_long_round_trip_is_not_taken_for_a_stuck_worker, 0, sizeof(tunnels) / sizeof(tunnels[0]));
 	tcase_add_loop_test(failures, a_stuck_worker_behind_a_tunnel_is_noticed, 0, 2);
+	tcase_add_test(failures, a_distant_stream_goes_on_beside_a_lost_segment);
 	return broker_main(suite);
 }
