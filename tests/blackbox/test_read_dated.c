@@ -15,6 +15,7 @@
 #include "tests/kit/session.h"
 
 enum { DAY_S = 86400, PARTITIONS = 3, STEPS = 120, BURST_MAX = 40, PAYLOAD_BYTES = 200, TIME_BYTES = 20 };
+enum { LARGE_BATCH = 25 };	/* A follower fetches ahead while it handles this many records. */
 
 static char address[BROKER_PATH_BYTES + 8];
 static struct run run;
@@ -236,11 +237,12 @@ follow_into_an_outage(const char *timeout)
 
 	clockhold_stop();	/* so that the second FETCH cannot end empty */
 	start_broker(NULL);
-	append_records(0, 1);
+	append_records(0, LARGE_BATCH);
 	procs_write_file("hold", script, strlen(script));
-	snprintf(command, sizeof(command), "follow t/0 --from earliest -n 2 --times --exec sh\thold --timeout %s", timeout);
+	snprintf(command, sizeof(command), "follow t/0 --from earliest -n %d --times --exec sh\thold --timeout %s",
+	    LARGE_BATCH + 1, timeout);
 	run_start_held(&run, address, command, -1);
-	ck_assert(run_wait_output(&run, PAYLOAD_BYTES));
+	ck_assert(run_wait_output(&run, (size_t)LARGE_BATCH * PAYLOAD_BYTES));
 	append_records(0, 1);
 	ck_assert(broker_wait_metric_least(&broker, "logbroker_requests_total", "api=\"fetch\"", 2, ADMIN_WAIT_MS));
 	clockhold_resume();	/* the stop waits a moment for the client to close */
@@ -256,7 +258,7 @@ START_TEST(a_follower_waits_for_the_times_during_an_outage)
 	broker_restart(&broker, NULL);
 	run_end(&run);
 	ck_assert_int_eq(run.code, 0);
-	ck_assert_int_eq(check_lines(false), 2);
+	ck_assert_int_eq(check_lines(false), LARGE_BATCH + 1);
 	session_end();
 }
 END_TEST
@@ -268,7 +270,7 @@ START_TEST(a_signal_or_the_timeout_ends_the_wait_for_times)
 		kill(run.pid, SIGTERM);
 	run_end(&run);
 	ck_assert_int_eq(run.code, _i == 0 ? 7 : 4);
-	ck_assert_int_eq(check_lines(false), 1);
+	ck_assert_int_eq(check_lines(false), LARGE_BATCH);
 	broker_end(&broker);
 }
 END_TEST

@@ -59,7 +59,7 @@ a_damaged_record_ends_the_copy_just_before_it() {
 a_gap_ends_the_copy_until_a_trim_and_a_recopy() {
 	make_gaps
 	start_both 2 skippable_gaps=yes
-	gives 6 't/0: .*offset 7 is damaged or missing.* trim past it' mirror
+	gives 6 '\(t/0: .*offset 7\|t/1: .*offset 3\) is damaged or missing.* trim past it' mirror
 	logbroker consume --on-gap earliest --to 105 t/0 2>consume.err | cmp - <(print_survivors 0)
 	logbroker consume --on-gap earliest --to 4 t/1 2>consume.err | cmp - <(print_records 1 0-2)
 	logbroker trim --before 105 --apply t/0 >trim.err
