@@ -186,6 +186,11 @@ class Site:
         wait_for("the broker", lambda: "ready:" in log.read_text())
         self.environment["LOGBROKER_ADDR"] = re.findall(r"ready: listen=(\S+)", log.read_text())[0]
 
+    def restart_broker(self) -> None:
+        self.broker.terminate()
+        expect_status(self.broker.wait(), 0)
+        self.start_broker()
+
     def produce(self, count: int = 10) -> None:
         """Each record adds about 55 bytes to a piece."""
         records = [os.urandom(50).hex() for _ in range(count)]

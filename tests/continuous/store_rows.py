@@ -220,7 +220,10 @@ def late_listings_begin_no_new_folder(site: Site, lag_s: int) -> None:
 
 @row(PLAIN)
 def an_idle_writer_makes_no_request_between_its_hourly_points(site: Site) -> None:
-    writer = start_writer(site)
+    site.produce()
+    site.restart_broker()  # A running broker writes its index at some later time, which makes a piece.
+    writer = site.launch_writer()
+    writer.await_line("is up to date")
     for _ in range(2):
         site.store.requests.clear()
         for _ in range(11):
