@@ -3,8 +3,9 @@ if HAVE_KAFKA
 slow_suites += %D%/serve_writes %D%/serve_reads %D%/serve_shared
 suites += %D%/serve_limits %D%/serve_expect %D%/serve_times
 endif
-%C%_logbroker_kafka_SOURCES += %D%/serve_age.c %D%/serve_rewind.c
+%C%_logbroker_kafka_SOURCES += %D%/serve_age.c %D%/serve_refusal.c %D%/serve_rewind.c
 %C%_logbroker_kafka_LDFLAGS += -Wl,--wrap=rd_kafka_offsets_for_times
+%C%_logbroker_kafka_LDFLAGS += -Wl,--wrap=rd_kafka_consume_callback_queue,--wrap=rd_kafka_consume_start_queue
 %C%_serve_writes_SOURCES = %D%/serve_writes.c %D%/serve_kit.c %D%/serve_kit.h
 %C%_serve_writes_LDADD = $(LDADD) $(RDKAFKA_LIBS)
 %C%_serve_reads_SOURCES = %D%/serve_reads.c %D%/serve_kit.c

@@ -167,6 +167,24 @@ START_TEST(a_refused_fetch_fails_the_request_once)
 }
 END_TEST
 
+/* The stream is at offset 1. A refusal without an offset is how newer librdkafka reports a log that Kafka has cut. */
+START_TEST(a_refusal_of_another_offset_does_not_fail_the_request)
+{
+	static const struct { const char *refused; int error; } rows[] = {
+		{ "0", WIRE_OK }, { "2", WIRE_OK }, { "1", WIRE_STORAGE_FAILURE }, { "-1001", WIRE_STORAGE_FAILURE },
+	};
+	int fd;
+
+	setenv("MOCK_REFUSAL", rows[_i].refused, 1);
+	fd = serve_start(NULL);
+	unsetenv("MOCK_REFUSAL");
+	serve_write_dated("a", 5000);
+	serve_write_dated("b", 6000);
+	ck_assert_int_eq(ask_times(fd, 1, ALL, NULL), rows[_i].error);
+	expect_times(fd, 1, ALL, "1=6000 2");
+}
+END_TEST
+
 START_TEST(times_need_allow_read)
 {
 	serve_configure("", "[log]\nallow_read = none");
@@ -248,6 +266,7 @@ main(void)
 	tcase_add_test(tests, a_request_for_one_mark_loads_one_record);
 	tcase_add_test(tests, an_overtaken_reader_gets_the_oldest_time);
 	tcase_add_test(tests, a_refused_fetch_fails_the_request_once);
+	tcase_add_loop_test(tests, a_refusal_of_another_offset_does_not_fail_the_request, 0, 4);
 	tcase_add_test(tests, times_need_allow_read);
 	tcase_add_loop_test(tests, a_search_that_meets_deleted_records_begins_at_the_log_start, 0, 3);
 	tcase_add_test(tests, a_period_ends_after_the_first_timestamp_that_may_be_late);

@@ -131,6 +131,16 @@ find_stream(struct consumer *consumer, const rd_kafka_message_t *message)
 	return consumer->last;
 }
 
+/*
+ * librdkafka can repeat a refusal after the stream has started again at another offset. It then stops fetching, so the readers
+ * must start the stream once more. Newer versions report a truncated log without an offset.
+ */
+static bool
+refuses_other_offset(const struct stream *stream, const rd_kafka_message_t *message)
+{
+	return message->err == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET && message->offset >= 0 && message->offset != stream->next;
+}
+
 static void
 take_message(rd_kafka_message_t *message, void *argument)
 {
@@ -141,6 +151,10 @@ take_message(rd_kafka_message_t *message, void *argument)
 	/* "Too large" only means that other partitions have filled the fetch. */
 	if (stream == NULL || stream->credit <= 0 || message->err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE)
 		return;
+	if (refuses_other_offset(stream, message)) {
+		stream->credit = 0;
+		return;
+	}
 	if (message->err != 0 && message->err != RD_KAFKA_RESP_ERR__PARTITION_EOF) {
 		fail_stream(stream, message->err);
 		return;
