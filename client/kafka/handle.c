@@ -187,6 +187,17 @@ kafka_handle_query_watermarks(rd_kafka_t *handle, const char *topic, int32_t par
 	return code == 0 && (*start < 0 || *end < *start) ? RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE : code;
 }
 
+/* Kafka may have refused an earlier read after its timeout. librdkafka keeps that refusal through a stop and a start. */
+int
+kafka_handle_start_reading(rd_kafka_topic_t *topic, int32_t partition, int64_t offset)
+{
+	rd_kafka_message_t *message;
+
+	while ((message = rd_kafka_consume(topic, partition, 0)) != NULL)
+		rd_kafka_message_destroy(message);
+	return rd_kafka_consume_start(topic, partition, offset);
+}
+
 /* After its queue has been full, librdkafka fetches nothing for up to a second. Any request to the leader ends that pause. */
 rd_kafka_message_t *
 kafka_handle_await_message(rd_kafka_t *handle, rd_kafka_topic_t *topic, int32_t partition, int timeout_ms)
@@ -209,7 +220,7 @@ kafka_handle_read_fingerprint(rd_kafka_t *handle, const char *topic, int32_t par
 
 	if (reference == NULL)
 		return rd_kafka_last_error();
-	if (rd_kafka_consume_start(reference, partition, offset) == 0 &&
+	if (kafka_handle_start_reading(reference, partition, offset) == 0 &&
 	    (message = kafka_handle_await_message(handle, reference, partition, timeout_ms)) != NULL) {
 		code = message->err;
 		*record = (struct kafka_fingerprint){ message->offset, message->len, crc32c(message->payload, message->len),

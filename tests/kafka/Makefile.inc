@@ -1,8 +1,11 @@
 if HAVE_KAFKA
 test_helpers += %D%/mock %D%/logbroker-kafka %D%/offsets.so
+suites += %D%/fingerprint
 else
 test_scripts += %D%/not_built.sh
 endif
+%C%_fingerprint_SOURCES = %D%/fingerprint.c client/kafka/handle.c client/kafka/secrets.c
+%C%_fingerprint_LDADD = $(LDADD) $(RDKAFKA_LIBS)
 %C%_mock_LDADD = $(RDKAFKA_LIBS)
 %C%_logbroker_kafka_SOURCES = $(kafka_sources) %D%/mock_admin.c
 %C%_logbroker_kafka_LDADD = $(kafka_libraries)

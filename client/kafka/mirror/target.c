@@ -116,7 +116,7 @@ target_read(struct mirror *mirror, struct pair *pair, int64_t offset, int64_t en
 	if (offset >= end)
 		return 0;
 	topic = rd_kafka_topic_new(mirror->consumer, pair->topic, NULL);
-	if (topic == NULL || rd_kafka_consume_start(topic, pair->partition, offset) != 0)
+	if (topic == NULL || kafka_handle_start_reading(topic, pair->partition, offset) != 0)
 		log_fatal(KAFKA_EXIT_INTERNAL, "cannot read Kafka topic '%s': %s", pair->topic,
 		    rd_kafka_err2str(rd_kafka_last_error()));
 	for (; offset < end && code == 0; offset++) {

@@ -133,7 +133,7 @@ find_stream(struct consumer *consumer, const rd_kafka_message_t *message)
 
 /*
  * librdkafka can repeat a refusal after the stream has started again at another offset. It then stops fetching, so the readers
- * must start the stream once more. Newer versions report a truncated log without an offset.
+ * must start the stream once more. Newer versions report a truncated log without an offset, which fails the stream.
  */
 static bool
 refuses_other_offset(const struct stream *stream, const rd_kafka_message_t *message)
