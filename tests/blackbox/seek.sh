@@ -201,7 +201,7 @@ to_moves_forward_and_back_to_a_time() {
 		[ "$(offsets_of "$path")" = '0 0' ]
 	done
 	leaves_files 2 'in the future' job/follower t --to "$(date -d +1hour +@%s)" --apply
-	leaves_files 2 "--to '2026-31-01T10:00'" job/follower t --to 2026-31-01T10:00 --apply
+	leaves_files 2 "--to '2026-31-01T10:00': must be a date with a time" job/follower t --to 2026-31-01T10:00 --apply
 	leaves_files 2 'a date with a time' job/follower t --to 2026-01-31 --apply
 	leaves_files 2 'takes the position' job/follower t --at-most "$when" --apply
 }
@@ -236,6 +236,9 @@ a_job_keeps_its_own_partitions() {
 	[ "$(logbroker consume --checkpoint job/odd t/1)" = 9 ]
 	echo 0:1 >job/follower
 	leaves_files 0 'has no position for t/1' job/follower t --to end
+	leaves_files 0 'has no position for t/1' job/follower t --to "@$EPOCHSECONDS"
+	seek job/follower t --since 1h
+	has_status 1 grep -q 'has no position' seek.err
 	stop_broker
 }
 

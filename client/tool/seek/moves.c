@@ -171,11 +171,13 @@ plan_partition(struct planner *p, int32_t partition, struct moves *moves)
 	return is_chosen ? plan_move(p, &p->topic->partitions[partition], moves) : check_unlisted(p, partition);
 }
 
-/* After --to end, an operator expects that the reader gets no old record. */
+/* After --to with the end or a time, an operator expects that the reader gets no older record. */
 static void
 warn_of_added_partitions(const struct planner *p)
 {
-	for (int32_t i = 0; i < p->topic->partition_count && p->target->kind == TARGET_END; i++) {
+	bool skips = p->target->kind == TARGET_END || (p->target->kind == TARGET_TIME && !p->target->only_back);
+
+	for (int32_t i = 0; i < p->topic->partition_count && skips; i++) {
 		if (target_chooses(p->target, i) && !checkpoint_holds(p->saved, i) && selection_has(p->saved->selection, i)) {
 			tool_say("%s has no position for %s/%d; if its reader takes that partition, it begins at the log start",
 			    p->saved->path, p->topic->name, i);

@@ -108,7 +108,9 @@ static int
 parse_time(struct target *target, const char *text, int64_t now_ms)
 {
 	target->time_ms = moment_parse(text, now_ms, MOMENT_EARLIER);
-	if (target->time_ms < 0)
+	if (target->time_ms == MOMENT_INVALID)
+		tool_say("--to '%s': must be a date with a time, such as 2027-01-31T14:05, or @ and seconds since 1970", text);
+	else if (target->time_ms < 0)
 		tool_say("--to '%s': %s", text, moment_explain(target->time_ms));
 	else if (target->time_ms > now_ms + 1000)
 		tool_say("--to '%s' is in the future; check the time zone, or use --to end", text);
