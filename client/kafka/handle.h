@@ -48,7 +48,7 @@ rd_kafka_resp_err_t kafka_handle_query_offset(rd_kafka_t *handle, const char *to
 rd_kafka_resp_err_t kafka_handle_query_watermarks(rd_kafka_t *handle, const char *topic, int32_t partition, int64_t *start,
     int64_t *end, int timeout_ms);
 
-/* Use this instead of rd_kafka_consume_start(). It has the same result. */
+/* Like rd_kafka_consume_start(), but first discards what an earlier read has left. The partition must be stopped. */
 int kafka_handle_start_reading(rd_kafka_topic_t *topic, int32_t partition, int64_t offset);
 /* Returns the next record or error of a partition that is being consumed, or NULL after the timeout. The caller destroys it. */
 rd_kafka_message_t *kafka_handle_await_message(rd_kafka_t *handle, rd_kafka_topic_t *topic, int32_t partition, int timeout_ms);

@@ -29,7 +29,8 @@ leave_refusal(rd_kafka_mock_cluster_t *cluster, rd_kafka_t *consumer, rd_kafka_t
 
 	rd_kafka_mock_broker_set_down(cluster, 1);
 	ck_assert_int_eq(rd_kafka_consume_start(topic, 0, offset), 0);
-	length = rd_kafka_queue_length(queue);
+	while ((length = rd_kafka_queue_length(queue)) == 0)
+		usleep(10000);
 	rd_kafka_mock_broker_set_up(cluster, 1);
 	while (rd_kafka_queue_length(queue) == length)
 		usleep(10000);
