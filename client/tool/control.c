@@ -75,6 +75,21 @@ connect_to(const struct options *options, int *fd)
 	return cannot_connect(options, error);
 }
 
+bool
+control_is_listening(const struct options *options)
+{
+	struct sockaddr_un name = { .sun_family = AF_UNIX };
+	int length = snprintf(name.sun_path, sizeof(name.sun_path), "%s", options->control);
+	int fd = length < (int)sizeof(name.sun_path) ? socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0) : -1;
+	int error;
+
+	if (fd < 0)
+		return true;
+	error = connect(fd, (const struct sockaddr *)&name, sizeof(name)) == 0 ? 0 : errno;
+	close(fd);
+	return error != ENOENT && error != ECONNREFUSED;
+}
+
 /* ---- one request, one answer ---- */
 
 static int

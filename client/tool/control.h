@@ -26,6 +26,9 @@ int control_ask(const struct options *options, const char *method, const char *p
     struct control_answer *answer);
 void control_free(struct control_answer *answer);
 
+/* Returns false only if the socket is missing or refuses connections. Reports nothing, and does not wait. */
+bool control_is_listening(const struct options *options);
+
 /* Is the broker too old to know the command? An unknown topic or worker also gives 404, but with another text. */
 bool control_is_too_old(const struct control_answer *answer);
 

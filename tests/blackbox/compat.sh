@@ -248,6 +248,24 @@ the_writers_continue_each_other() {
 	stop_broker
 }
 
+# the_writer_works_beside TOOL_DIRECTORY BROKER_DIRECTORY: today's writer also has the records of a broker that stops first.
+the_writer_works_beside() {
+	local topics='t = 1' writer
+	mkdir pieces
+	supervisor=$2/logsupervisor start_broker
+	write_one_round "$1" 1 100
+	restores_numbers "$2" 100
+	"$1/logbroker" backup --continuous --every 1h --state state pieces 2>second.err &
+	writer=$!
+	await grep -qs 'is up to date' second.err
+	seq 101 200 | logbroker produce t
+	[ "$1" = "$release" ] || stop_broker
+	kill "$writer"
+	wait "$writer"
+	[ "$1" != "$release" ] || stop_broker
+	restores_numbers "$2" 200
+}
+
 # backups_and_times_work_across TOOL_DIRECTORY BROKER_DIRECTORY: the two tools take turns with one backup.
 backups_and_times_work_across() {
 	local programs round=0
@@ -635,7 +653,11 @@ check_release() {
 		check journals_survive_another_version "$release" "$build" a b # two workers on both sides
 		check journals_survive_another_version "$build" "$release" a b
 	fi
-	[ ! -d "$release/client/tool/continuous" ] || check the_writers_continue_each_other
+	if [ -d "$release/client/tool/continuous" ]; then
+		check the_writers_continue_each_other
+		check the_writer_works_beside "$build" "$release"
+		check the_writer_works_beside "$release" "$build"
+	fi
 	if [ "$3" = 1.11.0 ]; then # the last release without GAP
 		check readers_wait_at_a_gap "$release" "$build" "$build"
 		check readers_wait_at_a_gap "$release" "$release" "$build"

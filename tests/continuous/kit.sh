@@ -236,6 +236,12 @@ move_monotonic() {
 	printf %b "$bytes" | dd of=monotonic bs=8 seek=2 iflag=fullblock conv=notrunc status=none
 }
 
+# The writer is quiet about a missing broker for its first half minute.
+is_missing_its_broker() {
+	move_monotonic 1
+	grep -q 'the broker is unavailable' writer.err
+}
+
 # pass SECONDS: the same, and waits for a round.
 pass() {
 	move_monotonic "$1"

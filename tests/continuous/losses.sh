@@ -113,6 +113,7 @@ an_empty_machine_is_refused_if_the_disk_is_mounted_late() {
 	mv disk away
 	[ "$1" = after ] || start_broker
 	launch_writer --every 1h
+	[ "$1" = before ] || eventually is_missing_its_broker
 	logs 'is unavailable'
 	mv away disk
 	[ "$1" = before ] || start_broker

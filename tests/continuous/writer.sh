@@ -208,7 +208,7 @@ the_two_kinds_of_backup_do_not_mix() {
 
 the_writer_outlasts_a_stopped_broker() {
 	launch_writer
-	logs 'the broker is unavailable'
+	eventually is_missing_its_broker
 	logged_once 'cannot connect to control.sock'
 	start_broker
 	send 1 5
@@ -220,7 +220,7 @@ the_writer_outlasts_a_stopped_broker() {
 	send 6 15
 	logged_once 'the broker is available again'
 	restores 1 15
-	stop_broker
+	kill_broker
 	stop_writer 7
 }
 

@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "worker/recovery/recovery.h"
 #include "worker/recovery/replay.h"
+#include "worker/recovery/stop_marker.h"
 #include "worker/storage/roll.h"
 #include "worker/storage/segments.h"
 #include "worker/storage/steps.h"
@@ -327,27 +328,13 @@ report_shorter_log(const char *name, const struct partition *p, const struct sto
 		    "consumers' offsets", name, left->end, p->active->end);
 }
 
-/* Returns true if the active file is unchanged since the stop or release. */
-static bool
-is_as_left(const struct recovery *r, const struct stop_state *stopped)
-{
-	char file[SEGMENT_NAME_BYTES];
-	struct stat st;
-
-	if (stopped == NULL || r->survey->manifest.active_base != stopped->base)
-		return false;
-	segment_name(file, stopped->base);
-	return fstatat(r->dir_fd, file, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size == stopped->file_bytes
-	    && file_modified_ns(&st) == stopped->modified_ns;
-}
-
 /* Returns `known`, corrected for whether the active file has changed since the stop or release. */
 static struct partition_known
 check_known(const struct partition_known *known, const struct recovery *r)
 {
 	struct partition_known checked = *known;
 
-	if (!known->failed && is_as_left(r, known->stopped))
+	if (!known->failed && stop_marker_is_as_left(known->stopped, r->dir_fd, r->survey->manifest.active_base))
 		checked.from_disk = false;
 	else
 		checked.stopped = NULL;

@@ -14,6 +14,7 @@
 #include "common/crc32c.h"
 #include "common/log.h"
 #include "worker/storage/file.h"
+#include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
 
 enum {
@@ -251,6 +252,19 @@ stop_marker_find(const struct stop_marker *marker, const char *name)
 		return NULL;
 	found = bsearch(&wanted, marker->entries, marker->count, sizeof(*marker->entries), by_name);
 	return found == NULL ? NULL : &found->state;
+}
+
+bool
+stop_marker_is_as_left(const struct stop_state *state, int dir_fd, int64_t active_base)
+{
+	char file[SEGMENT_NAME_BYTES];
+	struct stat st;
+
+	if (state == NULL || active_base != state->base)
+		return false;
+	segment_name(file, state->base);
+	return fstatat(dir_fd, file, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size == state->file_bytes
+	    && file_modified_ns(&st) == state->modified_ns;
 }
 
 /* ---- leaving ---- */

@@ -14,12 +14,14 @@
 #ifndef WORKER_STOP_MARKER_H
 #define WORKER_STOP_MARKER_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "worker/storage/partition.h"
 
 #define STOP_MARKER_NAME_FORMAT "worker-%d.stopped"
+#define STOP_MARKER_NAME_PATTERN "worker-*.stopped"
 
 struct stop_entry {
 	const char *name;		/* of the partition's directory */
@@ -45,6 +47,9 @@ void stop_marker_read(struct stop_marker *marker, int data_fd, const char *name)
 
 /* How that log was left; NULL: nobody knows. */
 const struct stop_state *stop_marker_find(const struct stop_marker *marker, const char *name);
+
+/* Returns true if the active segment of the log in `dir_fd` is unchanged since the stop or release. `state` may be NULL. */
+bool stop_marker_is_as_left(const struct stop_state *state, int dir_fd, int64_t active_base);
 
 /* Leaves a marker. Entries in any order, names below 64 KiB. Returns 0, or -1 with errno and no marker. */
 int stop_marker_leave(int data_fd, int worker, const struct stop_entry *entries, size_t count);

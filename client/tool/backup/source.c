@@ -38,6 +38,34 @@ source_find_log(const struct source *source, const char *name)
 	return source->count == 0 ? NULL : bsearch(name, source->logs, source->count, sizeof(*source->logs), compare_names);
 }
 
+struct source_log *
+source_add_log(struct source *source, const char *name)
+{
+	struct source_log *log = source_find_log(source, name);
+
+	if (log != NULL || array_reserve(&source->logs, &source->capacity, source->count + 1, sizeof(*log)) == -1)
+		return log;
+	for (log = source->logs + source->count++; log > source->logs && compare_names(log - 1, name) > 0; log--)
+		*log = log[-1];
+	*log = (struct source_log){ .start = -1, .durable_end = -1, .watermark = -1, .wanted_start = -1, .wanted_end = -1 };
+	snprintf(log->name, sizeof(log->name), "%s", name);
+	return log;
+}
+
+void
+source_copy(struct source *to, const struct source *from)
+{
+	struct source_log *logs = calloc(from->count + 1, sizeof(*logs));
+
+	if (logs == NULL)
+		return;
+	for (size_t i = 0; i < from->count; i++)
+		logs[i] = from->logs[i];
+	*to = *from;
+	to->logs = logs;
+	to->capacity = from->count + 1;
+}
+
 /* Reads a line of /paths, and ignores unknown ones. A watermark follows the line of its log. */
 static bool
 parse_path_line(struct source *source, const char *line)
@@ -209,14 +237,18 @@ source_report_lack(const struct source *source, const char *name, int64_t end)
 	return true;
 }
 
+bool
+source_has_lock_time(const struct source *source, const struct timespec *modified)
+{
+	return source->lock_modified.tv_sec == modified->tv_sec && source->lock_modified.tv_nsec == modified->tv_nsec;
+}
+
 /* Also compares the time, because inode numbers repeat elsewhere. */
 static bool
 is_broker_lock(const struct source *source, const struct stat *lock)
 {
-	const struct timespec *modified = &source->lock_modified;
-
 	return lock->st_ino == source->lock_inode &&
-	    (modified->tv_sec == 0 || (lock->st_mtim.tv_sec == modified->tv_sec && lock->st_mtim.tv_nsec == modified->tv_nsec));
+	    (source->lock_modified.tv_sec == 0 || source_has_lock_time(source, &lock->st_mtim));
 }
 
 int

@@ -39,8 +39,16 @@ int source_flush(struct source *source, const struct options *options);
 /* Returns NULL if the broker has no such log. */
 struct source_log *source_find_log(const struct source *source, const char *name);
 
+/* Returns the log with this name, which is added as a closed one if it is new; or NULL if memory is short. */
+struct source_log *source_add_log(struct source *source, const char *name);
+
+/* `to` must be empty, and stays so if memory is short. */
+void source_copy(struct source *to, const struct source *from);
+
 /* Returns true, after a message, if a copy of the log that ends at `end` lacks acknowledged records. */
 bool source_report_lack(const struct source *source, const char *name, int64_t end);
+
+bool source_has_lock_time(const struct source *source, const struct timespec *modified);
 
 /* Opens the data directory, and checks that it is the one that the broker uses. */
 int source_open_data(const struct source *source, struct folder *data);

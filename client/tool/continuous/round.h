@@ -7,11 +7,13 @@
 #define CLIENT_ROUND_H
 
 #include "client/tool/continuous/state.h"
+#include "client/tool/continuous/watch.h"
 
-/* The owner sets `options`, sets data.fd to -1, and zeroes the rest. One struct serves all rounds. */
+/* The owner sets `options` and watch.options, sets data.fd to -1, and zeroes the rest. One struct serves all rounds. */
 struct round {
 	const struct options *options;
 	int64_t began_ns, wall_ms;
+	struct watch watch;
 	struct source source;		/* without the excluded topics */
 	struct folder data;
 	struct fileset files;

@@ -21,6 +21,10 @@
 #define NO_EVENT BACKUP_PROBLEM_COUNT
 
 enum { PATIENCE_MS = 60000, WEEK_MS = 7 * STATE_DAY_MS, DAMAGE_PAUSE_ROUNDS = 60, LAST_ROUNDS = 3 };
+/* A broker that starts at the same time gets this long, before its absence is logged. */
+enum { QUIET_MS = 30000 };
+/* The writer looks for a missing broker this often, and for the end of its start or stop. */
+enum { LOOK_MS = 1000, NAP_MS = 50 };
 /* After --timeout, the last upload and the audit get this long. With the default, that fits the 90 s of the unit. */
 enum { STOP_GRACE_MS = 50000 };
 
@@ -37,12 +41,14 @@ struct writer {
 	int64_t point_due_ms;		/* from then on, a round without a change sends a point */
 	int64_t patience_end_ms;	/* INT64_MAX: no log holds the points back */
 	int64_t next_pause_end_ms;
+	int64_t quiet_end_ms;
 	int64_t stop_ms;		/* the last round begins no piece after this; 0: it is not the last round */
 	int64_t announced_folder;	/* the number of the last one that was logged as up to date; 0: it was late since */
 	int64_t gone_folder;		/* the number of the last one that was logged for a log that is gone */
 	int64_t shrunk_folder;		/* the number of the last one that had too many partitions of a topic */
 	char *lacks, *next_lacks, *notices;	/* the lines that were logged last */
 	bool cannot_read_data;		/* the broker answers, but the writer cannot open its directory */
+	bool is_stop_complete;		/* the round that used the broker's stop has left nothing out */
 	bool next_has_waited;
 };
 
@@ -123,7 +129,7 @@ send_report(struct writer *w, enum backup_problem event)
 static bool
 is_patient(const struct writer *w)
 {
-	return w->stop_ms == 0 && read_clock(w) < w->patience_end_ms;
+	return w->stop_ms == 0 && !watch_has_stop(&w->round.watch) && read_clock(w) < w->patience_end_ms;
 }
 
 static bool
@@ -291,15 +297,38 @@ check_outside(const struct writer *w, const char *directory, const char *role)
 	return TOOL_DONE;
 }
 
+static bool
+is_quiet(const struct writer *w, int64_t now_ms)
+{
+	return !watch_has_answer(&w->round.watch) && now_ms < w->quiet_end_ms;
+}
+
+static bool
+is_before_broker(const struct writer *w)
+{
+	enum watch_phase phase;
+
+	if (tool_stopped() || !is_quiet(w, read_clock(w)))
+		return false;
+	phase = watch_look(&w->round.watch).phase;
+	return phase == WATCH_GONE || phase == WATCH_CHANGING;
+}
+
 static int
 begin_round(struct writer *w)
 {
 	int result;
 
+	if (is_before_broker(w)) {
+		w->round.watch.was_away = true;
+		return TOOL_UNREACHABLE;
+	}
 	trouble_begin_attempt(&w->broker);
 	result = round_begin(&w->round);
 	w->cannot_read_data = result == TOOL_INTERNAL;
-	if (result == TOOL_USAGE || trouble_end_attempt(&w->broker, result) != TOOL_DONE) {
+	if (result == TOOL_DONE && watch_has_stop(&w->round.watch)) {
+		tool_mute(false);	/* the broker is not available again */
+	} else if (result == TOOL_USAGE || trouble_end_attempt(&w->broker, result) != TOOL_DONE) {
 		note_waiting(w, false);
 		return result;
 	}
@@ -324,6 +353,7 @@ advance_leader(struct writer *w, bool *has_more)
 	if (result == TOOL_DONE && !piece.is_full) {
 		note_waiting(w, piece.must_wait);
 		trouble_log_changes("late: ", piece.lacks, &w->lacks);
+		w->round.watch.is_stop_used = watch_has_stop(&w->round.watch) && w->stop_ms == 0;
 	}
 	free(piece.lacks);
 	is_restorable = !w->state.current.is_broken && !w->upload.has_rival && !has_extra_partitions(w);
@@ -341,6 +371,20 @@ note_good_round(struct writer *w)
 	if (w->announced_folder != folder->number)
 		tool_say("the backup in %s is up to date, in the folder %s", w->upload.remote.name, label_format(folder).text);
 	w->announced_folder = folder->number;
+}
+
+static struct label_text
+format_broker_stop(const struct writer *w)
+{
+	return label_format_time(w->round.watch.stop.wall_ns / CLOCK_NS_PER_MS);
+}
+
+static void
+note_used_stop(struct writer *w, bool is_complete)
+{
+	w->is_stop_complete = is_complete;
+	tool_say("the broker stopped at %s, and the backup %s; it makes no point until a broker answers",
+	    format_broker_stop(w).text, is_complete ? "has all its records" : "is late");
 }
 
 /* A signal ends a long round, so that the last one can take the newest records. That one is good only after an audit. */
@@ -362,6 +406,8 @@ run_round(struct writer *w)
 		has_more = has_more && (!tool_stopped() || read_clock(w) < w->stop_ms);
 		if (has_more)
 			send_report(w, BACKUP_BEHIND);
+		else if (w->round.watch.is_stop_used)
+			note_used_stop(w, result == TOOL_DONE);
 	}
 	if (result == TOOL_DONE && w->stop_ms != 0 && !upload_is_whole(&w->upload))
 		result = TOOL_PARTLY;
@@ -372,28 +418,36 @@ run_round(struct writer *w)
 	return result;
 }
 
-/* ---- the program ---- */
+/* ---- between two rounds ---- */
 
 /* The next folder gets at least one piece, so that slow rounds cannot starve it. */
 static void
 use_pause(struct writer *w, int round_result, int64_t end_ms)
 {
-	bool has_more = round_result == TOOL_DONE || round_result == TOOL_PARTLY;
+	bool may_work = !tool_stopped() && !watch_has_stop(&w->round.watch);
+	bool has_more = may_work && (round_result == TOOL_DONE || round_result == TOOL_PARTLY);
 
-	if (!tool_stopped())
+	if (may_work)
 		renew_folders(w, round_result == TOOL_DONE);
 	while (has_more && !tool_stopped() && !w->state.current.is_broken)
 		has_more = advance_next(w) && read_clock(w) < end_ms;
 	folder_close(&w->round.data);
 }
 
+/* Ends early if a missing broker has become ready. */
 static void
-sleep_until(const struct writer *w, int64_t end_ms)
+sleep_until(struct writer *w, int64_t end_ms)
 {
 	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
+	struct watch *watch = &w->round.watch;
 
-	for (int64_t left_ms; !tool_stopped() && (left_ms = end_ms - read_clock(w)) > 0;)
-		poll(&stop, 1, (int)left_ms);
+	for (int64_t left_ms; !tool_stopped() && (left_ms = end_ms - read_clock(w)) > 0;) {
+		poll(&stop, 1, (int)(watch->was_away ? MIN(left_ms, LOOK_MS) : left_ms));
+		if (watch->was_away && watch_is_ready(watch)) {
+			watch->was_away = false;
+			return;
+		}
+	}
 }
 
 static bool
@@ -402,38 +456,80 @@ is_fatal(int result)
 	return result == TOOL_USAGE || result == TOOL_RANGE;
 }
 
-/* Repeats the round if the destination has failed, or has lost a piece. */
+/* ---- the last round ---- */
+
+/* Waits within --timeout until the broker has started or stopped. */
+static struct watch_sight
+await_broker(const struct writer *w)
+{
+	struct watch_sight sight;
+
+	while ((sight = watch_look(&w->round.watch)).phase == WATCH_CHANGING && read_clock(w) < w->stop_ms)
+		poll(NULL, 0, NAP_MS);
+	return sight;
+}
+
+/* If a round has already used the broker's stop, only the audit remains. */
+static int
+try_last_round(struct writer *w, const struct watch_sight *sight)
+{
+	const struct watch *watch = &w->round.watch;
+	int result;
+
+	if (!watch->is_stop_used || !watch_is_same_stop(&sight->stop, &watch->stop))
+		return run_round(w);
+	result = upload_settle(&w->upload);
+	return result != TOOL_DONE || (w->is_stop_complete && upload_is_whole(&w->upload)) ? result : TOOL_PARTLY;
+}
+
+/* Repeats the round if the broker has stopped or started meanwhile, or if the destination has failed or has lost a piece. */
 static int
 run_last_round(struct writer *w)
 {
-	int result;
+	struct watch_sight before, after;
 
 	tool_say("sending the last round; a second signal ends it");
 	w->stop_ms = read_clock(w) + w->options->timeout_ms;
-	for (int i = 1; (result = run_round(w)) != TOOL_DONE && !is_fatal(result); i++) {
-		bool may_pass = w->upload.outage.is_on || w->state.current.is_broken;
+	after = await_broker(w);
+	for (int i = 1;; i++) {
+		int result = try_last_round(w, &after);
+		bool has_changed, may_pass;
 
-		if (!may_pass || i == LAST_ROUNDS || read_clock(w) >= w->stop_ms)
+		if (is_fatal(result))
+			return result;
+		before = after;
+		after = before.phase == WATCH_CHANGING ? before : await_broker(w);
+		has_changed = after.phase != before.phase || !watch_is_same_stop(&after.stop, &before.stop);
+		if (result == TOOL_DONE && !has_changed && after.phase != WATCH_CHANGING)
+			return TOOL_DONE;
+		if (w->upload.outage.is_on || w->state.current.is_broken)
+			may_pass = i < LAST_ROUNDS && read_clock(w) < w->stop_ms;
+		else
+			may_pass = i <= LAST_ROUNDS && has_changed && after.phase != WATCH_CHANGING;
+		if (!may_pass) {
+			watch_explain(&w->round.watch, &after);
 			return TOOL_PARTLY;
+		}
 	}
-	return result;
 }
+
+/* ---- the program ---- */
 
 static int
 run_rounds(struct writer *w)
 {
 	while (!tool_stopped()) {
-		int64_t began_ms = read_clock(w);
+		int64_t began_ms = read_clock(w), end_ms = began_ms + w->options->every_ms;
 		int result = run_round(w);
 
 		if (is_fatal(result))
 			return result;
 		send_report(w, NO_EVENT);
-		use_pause(w, result, began_ms + w->options->every_ms);
+		use_pause(w, result, end_ms);
 		/* A silent server would hold the last round as long again. */
 		if (tool_stopped() && w->upload.outage.is_on && read_clock(w) - began_ms > w->options->timeout_ms)
 			return TOOL_PARTLY;
-		sleep_until(w, began_ms + w->options->every_ms);
+		sleep_until(w, is_quiet(w, began_ms) ? MIN(end_ms, w->quiet_end_ms) : end_ms);
 		expiry_collect(&w->expiry, &w->state, false);
 	}
 	return run_last_round(w);
@@ -448,6 +544,7 @@ run_writer(struct writer *w)
 	if (age_ms < 0)
 		w->state.good_wall_ms = -1;	/* the clock went back, so the age is unknown */
 	w->good_ms = read_clock(w) - age_ms;
+	w->quiet_end_ms = read_clock(w) + QUIET_MS;
 	if (w->options->keep_ms < STATE_HOUR_MS)
 		tool_say("with this --keep, a full copy begins every %" PRId64 " s; for a month, write 30d",
 		    w->options->keep_ms / 1000);
@@ -460,8 +557,11 @@ run_writer(struct writer *w)
 		return result;
 	if (w->state.current.last.number > 0)
 		state_save(&w->state);	/* for the running time and the age; a failure loses no progress */
-	if (result == TOOL_DONE)
-		tool_say("stopped; the backup has all records up to %s", label_format_time(w->round.wall_ms).text);
+	if (result == TOOL_DONE && watch_has_stop(&w->round.watch))
+		tool_say("stopped; the backup has all records up to %s, when the broker stopped", format_broker_stop(w).text);
+	else if (result == TOOL_DONE)
+		tool_say("stopped; the backup has all records up to %s; the broker still runs, so later records are not in the "
+		    "backup", label_format_time(w->round.wall_ms).text);
 	else
 		tool_say("stopped, but the last round is incomplete, so the backup may lack records; see the lines above");
 	return result;
@@ -491,7 +591,8 @@ check_paths(const struct writer *w)
 int
 verb_backup_continuous(const struct options *options)
 {
-	struct writer w = { .options = options, .state.directory.fd = -1, .round = { .options = options, .data.fd = -1 },
+	struct writer w = { .options = options, .state.directory.fd = -1,
+		.round = { .options = options, .watch.options = options, .data.fd = -1 },
 		.broker.subject = "the broker", .disk.subject = "the disk of --state", .patience_end_ms = INT64_MAX };
 	int result;
 

@@ -117,7 +117,7 @@ raise_to_clean_stop(const char *data_dir, int dir_fd, struct stop_state *stopped
 	for (const struct dirent *file; (file = readdir(dir)) != NULL;) {
 		struct stop_marker marker = { 0 };
 
-		if (fnmatch("worker-*.stopped", file->d_name, 0) == 0)
+		if (fnmatch(STOP_MARKER_NAME_PATTERN, file->d_name, 0) == 0)
 			stop_marker_read(&marker, dirfd(dir), file->d_name);
 		for (size_t i = 0; i < marker.count; i++)
 			if (marker.entries[i].state.end > stopped->end && is_same_log(dirfd(dir), marker.entries[i].name, dir_fd))

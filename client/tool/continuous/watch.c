@@ -1,0 +1,176 @@
+/* See watch.h. */
+#include "client/tool/continuous/watch.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/shared/tool.h"
+#include "client/tool/control.h"
+#include "common/crc32c.h"
+
+enum { HTTP_UNAVAILABLE = 503 };
+
+bool
+watch_has_answer(const struct watch *watch)
+{
+	return watch->answer.data_dir[0] != '\0';
+}
+
+bool
+watch_has_stop(const struct watch *watch)
+{
+	return watch->stop.wall_ns != 0;
+}
+
+bool
+watch_is_same_stop(const struct stopped_stamp *a, const struct stopped_stamp *b)
+{
+	return a->wall_ns == b->wall_ns && a->sum == b->sum;
+}
+
+/* An unreadable file keeps its earlier sum. */
+static uint32_t
+sum_data_dir_lines(const struct watch *watch)
+{
+	FILE *file = fopen(watch->answer.config, "re");
+	char line[PATH_MAX];
+	uint32_t sum = 0;
+
+	if (file == NULL)
+		return watch->data_dir_sum;
+	while (fgets(line, sizeof(line), file) != NULL)
+		if (strncasecmp(line + strspn(line, " \t"), "data_dir", strlen("data_dir")) == 0)
+			sum ^= crc32c(line, strcspn(line, "\r\n"));
+	fclose(file);
+	return sum;
+}
+
+/* A move leaves the old directory with valid markers, and a broker may have run in the new one between two rounds. */
+static enum stopped_result
+read_stop(const struct watch *watch, struct source *left, struct stopped_stamp *stamp)
+{
+	enum stopped_result result = stopped_read(&watch->answer, left, stamp);
+
+	if (result == STOPPED_CLEANLY && sum_data_dir_lines(watch) != watch->data_dir_sum)
+		return STOPPED_UNKNOWN;
+	return result;
+}
+
+static enum watch_phase
+ask_readiness(const struct options *options)
+{
+	struct control_answer answer = { 0 };
+	enum watch_phase phase;
+	int result;
+
+	tool_mute(true);
+	result = control_ask(options, "GET", "/readyz", false, &answer);
+	tool_mute(false);
+	if (result == TOOL_TIMEOUT || answer.status == HTTP_UNAVAILABLE)
+		phase = WATCH_CHANGING;
+	else if (result == TOOL_DONE)
+		phase = WATCH_READY;
+	else
+		phase = control_is_listening(options) ? WATCH_FAILING : WATCH_GONE;
+	control_free(&answer);
+	return phase;
+}
+
+bool
+watch_is_ready(const struct watch *watch)
+{
+	return ask_readiness(watch->options) == WATCH_READY;
+}
+
+struct watch_sight
+watch_look(const struct watch *watch)
+{
+	struct watch_sight sight = { .phase = ask_readiness(watch->options) };
+	struct source left = { 0 };
+	struct stopped_stamp stamp;
+	enum stopped_result result;
+
+	if (sight.phase != WATCH_GONE)
+		return sight;
+	result = read_stop(watch, &left, &stamp);
+	source_free(&left);
+	if (result == STOPPED_CLEANLY)
+		sight = (struct watch_sight){ WATCH_STOPPED, stamp };
+	else if (result == STOPPED_LOCKED)
+		sight.phase = WATCH_CHANGING;
+	return sight;
+}
+
+void
+watch_explain(const struct watch *watch, const struct watch_sight *sight)
+{
+	const char *advice = "start the broker and the backup again, and then stop the broker first";
+	bool is_down = sight->phase == WATCH_GONE || sight->phase == WATCH_STOPPED;
+
+	if (sight->phase == WATCH_CHANGING)
+		tool_say("the broker has not finished its start or stop within --timeout, or a tool holds its lock");
+	else if (sight->phase == WATCH_GONE && !watch_has_answer(watch))
+		tool_say("this run of the backup has not reached the broker; %s", advice);
+	else if (is_down && watch_has_stop(watch) && !watch_is_same_stop(&sight->stop, &watch->stop))
+		tool_say("%s was changed or moved after the broker stopped; %s", watch->answer.data_dir, advice);
+	else if (sight->phase == WATCH_GONE)
+		tool_say("the broker has crashed, had no room for its clean-stop marker, or has moved from %s; %s",
+		    watch->answer.data_dir, advice);
+}
+
+/* A person may work in the directory of a stopped broker. So a stop gives its ends only until they are used, or change. */
+static bool
+take_stop(struct watch *watch, struct source *source)
+{
+	struct stopped_stamp stamp;
+
+	source_free(source);
+	if (read_stop(watch, source, &stamp) != STOPPED_CLEANLY)
+		return false;
+	if (stamp.wall_ns > watch->stop.wall_ns) {
+		watch->stop = stamp;
+		watch->is_stop_used = false;
+	}
+	return watch_is_same_stop(&stamp, &watch->stop) && !watch->is_stop_used;
+}
+
+/* A new worker changes the lock's time, so opening can fail once for the known directory. */
+static void
+note_answer(struct watch *watch, const struct source *source, bool is_open)
+{
+	bool is_known = strcmp(source->data_dir, watch->answer.data_dir) == 0 && source->lock_inode == watch->answer.lock_inode;
+	bool has_restarted = !is_known || !source_has_lock_time(source, &watch->answer.lock_modified);
+
+	watch->stop = (struct stopped_stamp){ 0 };
+	watch->is_stop_used = false;
+	if (!is_open && is_known)
+		return;
+	source_free(&watch->answer);
+	if (is_open)
+		source_copy(&watch->answer, source);
+	if (has_restarted)
+		watch->data_dir_sum = sum_data_dir_lines(watch);
+}
+
+int
+watch_find_ends(struct watch *watch, struct source *source, struct folder *data)
+{
+	int result;
+
+	watch->was_away = !control_is_listening(watch->options);
+	if (watch->was_away && take_stop(watch, source))
+		return source_open_data(source, data);
+	result = source_flush(source, watch->options);
+	if (result != TOOL_DONE)
+		return result;
+	result = source_open_data(source, data);
+	note_answer(watch, source, result == TOOL_DONE);
+	return result;
+}
+
+void
+watch_free(struct watch *watch)
+{
+	source_free(&watch->answer);
+}

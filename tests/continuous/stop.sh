@@ -1,0 +1,440 @@
+#!/bin/bash
+# The continuous backup and a broker that stops. With --every 1h, only the last round follows the first.
+#
+# shellcheck disable=SC2317,SC2119 # check and await call the functions; options are optional
+set -u
+# shellcheck source=tests/continuous/kit.sh
+. "$(dirname "$0")/kit.sh"
+
+has_logged() {
+	grep -qE -- "$1" writer.err
+}
+
+# The writer exits with 0, and names the time of the broker's stop.
+ends_with_everything() {
+	local stop
+	writer_exits 0
+	stop=$(stat -c %.3Y data/worker-*.stopped | sort | tail -n 1)
+	has_logged "all records up to $(date -u -d "@$stop" +%FT%T.%3NZ), when the broker stopped$"
+	folders_are 1
+}
+
+stop_with_everything() {
+	kill "$writer"
+	ends_with_everything
+}
+
+# pass_without_broker SECONDS: such rounds send no report, but repeat their error every ten minutes.
+pass_without_broker() {
+	local seconds
+	for seconds in "$1" $hour $hour; do
+		: >writer.err
+		move_monotonic "$seconds"
+		logs 'cannot connect'
+	done
+}
+
+writer_state_is() {
+	[[ $(<"/proc/$writer/stat") == *") $1 "* ]]
+}
+
+# The writer's test of the lock takes a moment, in which no broker could start.
+freeze_writer() {
+	kill -STOP "$writer"
+	await writer_state_is T
+	flock -n data/lock true || { kill -CONT "$writer" && freeze_writer; }
+}
+
+# The records 6 to 25 are only in that round.
+stop_broker_and_await_its_round() {
+	start_broker
+	put 1 5
+	start_writer
+	kill -STOP "$writer"
+	put 6 25
+	stop_broker
+	kill -CONT "$writer"
+	logs 'the broker stopped at .* has all its records'
+}
+
+# ---- a clean stop ----
+
+# the_last_round_has_the_records_of_a_stopped_broker WRITE_MODE
+the_last_round_has_the_records_of_a_stopped_broker() {
+	local broker_keys=$'[log]\nwrite_mode = '"$1"$'\n'$broker_keys
+	LOGBROKER_TEST_WORKERS=2 start_broker
+	start_writer --every 1h
+	put 1 25
+	put 1 3 u
+	stop_broker
+	stop_with_everything
+	restores 1 25
+	holds 1 3 u
+}
+
+an_ordinary_round_has_them_and_leaves_the_lock_free() {
+	stop_broker_and_await_its_round
+	restores 1 25
+	await flock -n data/lock true
+	start_broker
+	send 26 30
+	restores 1 30
+	stop_broker
+	stop_with_everything
+}
+
+after_that_round_nothing_is_sent_or_deleted() {
+	mkdir job
+	start_broker
+	start_writer --checkpoint job
+	pass $((7 * day))
+	await_folder 2
+	stop_broker
+	logs 'the broker stopped at'
+	describe dest >before
+	echo 0:99 >job/position
+	pass_without_broker $((8 * day))
+	stop_writer
+	describe dest | diff before -
+}
+
+a_full_copy_waits_for_the_broker() {
+	start_broker
+	start_writer --keep 1h
+	kill_broker
+	logs 'the broker is unavailable'
+	freeze_writer
+	start_broker
+	put 1 5
+	stop_broker
+	move_monotonic $((2 * hour))
+	kill -CONT "$writer"
+	logs 'the broker stopped at'
+	pass_without_broker $((2 * hour))
+	stop_with_everything
+	restores 1 5
+}
+
+# a_change_after_that_round_gives_status_7 COMMAND...
+a_change_after_that_round_gives_status_7() {
+	stop_broker_and_await_its_round
+	describe dest >before
+	"$@"
+	stop_writer 7
+	has_logged 'was changed or moved after the broker stopped; start the broker and the backup again'
+	describe dest | diff before -
+}
+
+repair_a_record() {
+	flip "$first_segment" 150
+	exits 6 repair --drop-damaged --apply data/t-0
+}
+
+run_and_crash() {
+	freeze_writer
+	start_broker
+	put 26 30
+	kill_broker
+	kill -CONT "$writer"
+}
+
+a_piece_that_is_lost_after_that_round_gives_status_7() {
+	stop_broker_and_await_its_round
+	rm "$(last_piece)"
+	stop_writer 7
+	has_logged 'is missing or short'
+}
+
+an_outage_only_delays_that_round() {
+	start_broker
+	start_writer
+	mv dest away
+	put 1 5
+	logs 'the destination is unavailable'
+	put 6 25
+	stop_broker
+	mv away dest
+	logs 'the broker stopped at .* has all its records'
+	stop_with_everything
+	restores 1 25
+}
+
+a_second_stop_gets_its_own_round() {
+	stop_broker_and_await_its_round
+	freeze_writer
+	start_broker
+	put 26 30
+	stop_broker
+	kill -CONT "$writer"
+	stop_with_everything
+	restores 1 30
+}
+
+# ---- a move ----
+
+start_in_the_new_directory() {
+	sed -i "s|^data_dir = .*|data_dir = $PWD/moved|" broker.ini
+	exec logsupervisor "$@"
+}
+
+move_and_produce() {
+	start_broker
+	put 1 5
+	start_writer --every 1h
+	stop_broker
+	cp -a data moved
+	supervisor=start_in_the_new_directory start_broker
+	put 6 25
+}
+
+the_writer_follows_a_broker_to_another_directory() {
+	move_and_produce
+	stop_writer
+	restores 1 25
+}
+
+the_old_directory_is_not_taken_for_the_new_one() {
+	move_and_produce
+	stop_broker
+	stop_writer 7
+	has_logged 'has moved from'
+}
+
+# ---- logs without a valid marker ----
+
+# Ten records fill a segment, so the next one rolls the log, and the segment that the marker names keeps its size.
+a_stale_marker_makes_the_round_late() {
+	start_broker
+	put 1 10
+	start_writer --every 1h
+	stop_broker
+	cp -p data/worker-0.stopped marker
+	cp -p "$first_segment" segment
+	start_broker
+	put 11 15
+	kill_broker
+	mv marker data/worker-0.stopped
+	touch -r segment "$first_segment"
+	stop_writer 7
+	has_logged 'late: t-0: the partition is closed'
+}
+
+a_closed_partition_makes_the_round_late() {
+	start_broker
+	put 1 5
+	back_up
+	stop_broker
+	mv "$first_segment" away
+	start_broker
+	launch_writer
+	logs 'late: t-0'
+	put 1 5 u
+	stop_broker
+	logs 'the broker stopped at .* is late'
+	stop_writer 7
+	restore 7
+	holds 1 5 u
+}
+
+# ---- a restart between two rounds ----
+
+# restart_with_a_new_topic [OPTION...]
+restart_with_a_new_topic() {
+	start_broker
+	put 1 5
+	start_writer --every 1h "$@"
+	stop_broker
+	topics+=$'\nv = 1' LOGBROKER_TEST_WORKERS=3 start_broker
+	put 1 5 v
+	stop_broker
+}
+
+a_new_topic_is_copied_with_its_settings() {
+	restart_with_a_new_topic
+	stop_with_everything
+	restores 1 5
+	holds 1 5 v
+	cmp broker.ini restored/broker.ini
+}
+
+a_new_topic_without_a_marker_makes_the_round_late() {
+	restart_with_a_new_topic
+	rm "$(grep -l v-0 data/worker-*.stopped)"
+	stop_writer 7
+	has_logged 'late: v-0'
+}
+
+an_excluded_topic_is_not_new() {
+	start_broker
+	put 1 5 u
+	start_writer --every 1h --exclude u
+	put 1 5
+	cp broker.ini loaded.ini
+	echo 'a typo' >>broker.ini
+	stop_broker
+	stop_with_everything
+	logged_once '--exclude u'
+	restores 1 5
+	said 'leaves out this topic'
+	[ ! -e restored/u-0 ]
+	cmp loaded.ini restored/broker.ini
+}
+
+the_directory_of_a_removed_topic_is_not_new() {
+	start_broker
+	stop_broker
+	topics='t = 1' start_broker
+	start_writer --every 1h
+	put 1 5
+	stop_broker
+	stop_with_everything
+	restores 1 5
+}
+
+# ---- a broker that is still stopping ----
+
+is_stopping() {
+	curl -sS --unix-socket control.sock http://localhost/readyz | grep -qx stopping
+}
+
+# The broker's stop lasts until the file "disk" is removed.
+begin_a_slow_stop() {
+	printf hold >disk
+	put "$@"
+	signal_broker TERM
+	await is_stopping
+}
+
+start_broker_with_a_slow_disk() {
+	shift_clock 0
+	BADSYNC_FILE=$PWD/disk other_preload=$build/tests/faults/badsync.so start_broker
+}
+
+the_last_round_waits_for_a_stopping_broker() {
+	start_broker_with_a_slow_disk
+	start_writer --every 1h
+	begin_a_slow_stop 1 5
+	kill "$writer"
+	logs 'sending the last round'
+	rm disk
+	ends_with_everything
+	restores 1 5
+}
+
+a_stop_that_outlasts_the_timeout_gives_status_7() {
+	start_broker_with_a_slow_disk
+	start_writer --every 1h --timeout 200ms
+	begin_a_slow_stop 1 5
+	stop_writer 7
+	has_logged 'has not finished its start or stop within --timeout'
+	rm disk
+}
+
+# The writer pauses at its second piece, until the file "paused" is removed.
+pause_in_the_last_round() {
+	launcher=(env LD_PRELOAD="$build/tests/faults/interrupt.so" INTERRUPT_AT='rename *000000002-*'
+	    INTERRUPT_WITH='touch paused; while [ -e paused ]; do sleep 0.01; done')
+	start_broker
+	start_writer --every 1h
+	put 1 5
+	kill "$writer"
+	eventually test -e paused
+	put 6 25
+}
+
+a_stop_during_the_last_round_gets_one_more() {
+	pause_in_the_last_round
+	stop_broker
+	rm paused
+	ends_with_everything
+	restores 1 25
+}
+
+a_crash_during_the_last_round_gives_status_7() {
+	pause_in_the_last_round
+	kill_broker
+	rm paused
+	writer_exits 7
+}
+
+a_running_broker_is_named() {
+	pause_in_the_last_round
+	rm paused
+	writer_exits 0
+	has_logged 'the broker still runs, so later records are not in the backup$'
+	restores 1 5
+}
+
+# ---- no clean stop ----
+
+# no_marker_gives_status_7 COMMAND
+no_marker_gives_status_7() {
+	start_broker
+	start_writer --every 1h
+	put 1 5
+	"$1"
+	stop_writer 7
+	has_logged 'has crashed, had no room for its clean-stop marker.*; start the broker and the backup again'
+}
+
+stop_without_a_marker() {
+	mkdir data/worker-0.stopped
+	stop_broker
+}
+
+a_writer_that_starts_after_the_stop_gives_status_7() {
+	start_broker
+	put 1 5
+	stop_broker
+	launch_writer
+	await is_waiting
+	stop_writer 7
+	has_logged 'has not reached the broker; start the broker and the backup again'
+}
+
+# ---- a start before the broker ----
+
+# The writer catches signals before it makes its state.
+is_waiting() {
+	[ -d state ] && writer_state_is S
+}
+
+a_writer_that_starts_first_is_quiet_and_prompt() {
+	launch_writer --every 1h
+	await is_waiting
+	start_broker
+	logs 'is up to date'
+	has_status 1 has_logged 'connect|available|late'
+	stop_writer
+}
+
+check the_last_round_has_the_records_of_a_stopped_broker file
+check the_last_round_has_the_records_of_a_stopped_broker mapped
+check an_ordinary_round_has_them_and_leaves_the_lock_free
+check after_that_round_nothing_is_sent_or_deleted
+check a_full_copy_waits_for_the_broker
+check a_change_after_that_round_gives_status_7 repair_a_record
+check a_change_after_that_round_gives_status_7 run_and_crash
+check a_change_after_that_round_gives_status_7 mv data moved
+check a_change_after_that_round_gives_status_7 mv data/u-0 moved
+check a_piece_that_is_lost_after_that_round_gives_status_7
+check an_outage_only_delays_that_round
+check a_second_stop_gets_its_own_round
+check the_writer_follows_a_broker_to_another_directory
+check the_old_directory_is_not_taken_for_the_new_one
+check a_stale_marker_makes_the_round_late
+check a_closed_partition_makes_the_round_late
+check a_new_topic_is_copied_with_its_settings
+check a_new_topic_without_a_marker_makes_the_round_late
+check an_excluded_topic_is_not_new
+check the_directory_of_a_removed_topic_is_not_new
+check the_last_round_waits_for_a_stopping_broker
+check a_stop_that_outlasts_the_timeout_gives_status_7
+check a_stop_during_the_last_round_gets_one_more
+check a_crash_during_the_last_round_gives_status_7
+check a_running_broker_is_named
+check no_marker_gives_status_7 kill_broker
+check no_marker_gives_status_7 stop_without_a_marker
+check a_writer_that_starts_after_the_stop_gives_status_7
+check a_writer_that_starts_first_is_quiet_and_prompt
+finish
