@@ -238,11 +238,10 @@ a_closed_partition_makes_the_round_late() {
 
 # ---- a restart between two rounds ----
 
-# restart_with_a_new_topic [OPTION...]
 restart_with_a_new_topic() {
 	start_broker
 	put 1 5
-	start_writer --every 1h "$@"
+	start_writer --every 1h
 	stop_broker
 	topics+=$'\nv = 1' LOGBROKER_TEST_WORKERS=3 start_broker
 	put 1 5 v
