@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -62,21 +62,27 @@ class Broker:
         pid = os.getpid()
         host = f"127.{pid // 65536 + 1}.{pid // 256 % 256}.{pid % 256}"  # No other test gets the port of a killed gateway.
         topics = "".join(f"{topic} = {count}\n" for topic, count in TOPICS.items())
+        settings = (f"workers = 2\n[gateway]\nlisten = {host}:0\n[topics]\n{topics}"
+                    f"[log]\nwrite_mode = {write_mode}\nsegment_bytes = 8KiB\nindex_interval_bytes = 512\n"
+                    f"retention_check_interval = 100ms\n[topic kept]\nsegment_bytes = 64KiB\n{retention}")
+        address = self.launch(settings, r"^gateway: address=(\S+)\n")[1]
+        self.kept_url = f"http://{address}/topics/kept"
+
+    def launch(self, settings: str, ready: str) -> re.Match[str]:
+        """`settings` continue the section [broker]. Wait for a line that matches `ready`."""
         (self.home / "broker.ini").write_text(
             f"[broker]\nlisten = unix:{self.address}\ncontrol = {self.control}\nhttp = off\ndata_dir = {self.home}/data\n"
-            f"workers = 2\n[gateway]\nlisten = {host}:0\n[topics]\n{topics}"
-            f"[log]\nwrite_mode = {write_mode}\nsegment_bytes = 8KiB\nindex_interval_bytes = 512\n"
-            f"retention_check_interval = 100ms\n[topic kept]\nsegment_bytes = 64KiB\n{retention}")
+            f"{settings}")
         with open(self.home / "broker.err", "a") as log, open(log.name) as reader:
             before = log.tell()
             self.process = subprocess.Popen([BUILD / "logsupervisor", "-f", self.home / "broker.ini"], stderr=log, process_group=0)
 
-            def find_gateway() -> re.Match[str] | None:
+            def find_line() -> re.Match[str] | None:
                 reader.seek(before)
                 assert self.process.poll() is None, f"the broker did not start: {reader.read()}"
-                return re.search(r"^gateway: address=(\S+)\n", reader.read(), re.M)
+                return re.search(ready, reader.read(), re.M)
 
-            self.kept_url = f"http://{wait_for('the broker', find_gateway)[1]}/topics/kept"
+            return wait_for("the broker", find_line)
 
     def find_children(self) -> dict[int, str]:
         names = {}
@@ -97,24 +103,33 @@ class Broker:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         kill_group(self.process)
-        with open(self.home / "data/lock") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)  # Killed workers hold it a little longer.
+        self.await_lock()
 
-    def ask(self, api: int, body: bytes) -> bytes:
-        with socket.socket(socket.AF_UNIX) as link, link.makefile("rb") as reader:
+    def await_lock(self) -> None:
+        with open(self.home / "data/lock") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # Workers hold it a little longer than a killed supervisor.
+
+    @contextlib.contextmanager
+    def connect(self) -> Iterator[socket.socket]:
+        with socket.socket(socket.AF_UNIX) as link:
             link.settimeout(60)
             link.connect(str(self.address))
+            yield link
+
+    def ask(self, api: int, body: bytes, link: socket.socket | None = None) -> bytes:
+        """Without `link`, the request gets its own connection."""
+        with contextlib.nullcontext(link) if link else self.connect() as link, link.makefile("rb") as reader:
             link.sendall(struct.pack(">ihhi", len(body) + 8, api, 1, 0) + body)
             answer = reader.read(int.from_bytes(reader.read(4)))
         if answer[:6] != bytes(6):
             raise ConnectionError(f"the broker answered {answer!r}")
         return answer[6:]
 
-    def append(self, partition: Partition, records: list[str], ack: int = 1) -> int:
+    def append(self, partition: Partition, records: list[str], ack: int = 1, link: socket.socket | None = None) -> int:
         topic, number = partition
         body = len(topic).to_bytes(2) + topic.encode() + struct.pack(">ibi", number, ack, len(records))
         body += b"".join(len(record).to_bytes(4) + record.encode() for record in records)
-        return int.from_bytes(self.ask(1, body)[:8])
+        return int.from_bytes(self.ask(1, body, link)[:8])
 
     def find_offsets(self, partition: Partition) -> range:
         topic, number = partition
