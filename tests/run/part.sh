@@ -173,12 +173,14 @@ part_powercut() {
 	run powercut env LOGBROKER_TEST_SAMPLE=1 build/gcc/tests/faults/test_powercut
 	work_in_memory
 	run backups tests/continuous/campaign.py --sample
+	run stops tests/continuous/stop_campaign.py --sample
 }
 
 part_backups() {
 	build_gcc_tests tests/continuous/campaign.so && work_in_memory || return
 	run backups tests/continuous/campaign.py
-	grep '^| ' "$logs/backups.log"
+	run stops tests/continuous/stop_campaign.py
+	grep -h '^| ' "$logs/backups.log" "$logs/stops.log"
 }
 
 part_mutants() {
