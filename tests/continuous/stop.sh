@@ -24,14 +24,18 @@ stop_with_everything() {
 	ends_with_everything
 }
 
-# pass_without_broker SECONDS: such rounds send no report, but repeat their error every ten minutes.
+count_sleeps() {
+	awk '$1 == "voluntary_ctxt_switches:" { print $2 }' "/proc/$writer/status"
+}
+
+has_slept() {
+	[ "$(count_sleeps)" -ge "$1" ]
+}
+
+# pass_without_broker SECONDS: such rounds send no report and log nothing, but the writer sleeps after each.
 pass_without_broker() {
-	local seconds
-	for seconds in "$1" $hour $hour; do
-		: >writer.err
-		move_monotonic "$seconds"
-		logs 'cannot connect'
-	done
+	move_monotonic "$1"
+	eventually has_slept $(($(count_sleeps) + 10))
 }
 
 writer_state_is() {
@@ -43,6 +47,11 @@ freeze_writer() {
 	kill -STOP "$writer"
 	await writer_state_is T
 	flock -n data/lock true || { kill -CONT "$writer" && freeze_writer; }
+}
+
+thaw_and_stop_writer() {
+	kill "$writer"
+	kill -CONT "$writer"
 }
 
 # The records 6 to 25 are only in that round.
@@ -96,6 +105,7 @@ after_that_round_nothing_is_sent_or_deleted() {
 	pass_without_broker $((8 * day))
 	stop_writer
 	describe dest | diff before -
+	sed '1,/the broker stopped at/d' writer.err | has_status 1 grep -E 'connect|unavailable'
 }
 
 a_full_copy_waits_for_the_broker() {
@@ -145,6 +155,65 @@ a_piece_that_is_lost_after_that_round_gives_status_7() {
 	has_logged 'is missing or short'
 }
 
+a_held_lock_gives_status_7() {
+	start_broker
+	start_writer --every 1h --timeout 200ms
+	stop_broker
+	exec 9<data/lock
+	flock 9
+	stop_writer 7
+	has_logged 'another program holds its lock'
+}
+
+replace_the_data_with_a_copy() {
+	mv data old
+	cp -a old data
+}
+
+a_piece_that_is_lost_before_the_last_round_is_replaced() {
+	start_broker
+	put 1 5
+	start_writer --every 1h
+	rm "$(last_piece)"
+	put 6 25
+	stop_broker
+	stop_writer
+	restores 1 25
+}
+
+# After four minutes, an audit precedes the upload, and drops the piece.
+a_piece_that_is_lost_before_that_round_is_replaced() {
+	start_broker
+	start_writer
+	send 1 5
+	kill_broker
+	logs 'the broker is unavailable'
+	freeze_writer
+	rm "$(last_piece)"
+	start_broker
+	put 6 25
+	stop_broker
+	move_monotonic $((5 * minute))
+	kill -CONT "$writer"
+	logs 'the broker stopped at .* has all its records'
+	stop_writer
+	restores 1 25
+}
+
+a_failed_round_keeps_the_loaded_settings() {
+	start_broker
+	start_writer
+	mv control.sock away.sock
+	logs 'the broker is unavailable'
+	cp broker.ini loaded.ini
+	echo 'a typo' >>broker.ini
+	put 1 5
+	stop_broker
+	stop_with_everything
+	restores 1 5
+	cmp loaded.ini restored/broker.ini
+}
+
 an_outage_only_delays_that_round() {
 	start_broker
 	start_writer
@@ -182,6 +251,7 @@ move_and_produce() {
 	put 1 5
 	start_writer --every 1h
 	stop_broker
+	freeze_writer
 	cp -a data moved
 	supervisor=start_in_the_new_directory start_broker
 	put 6 25
@@ -189,15 +259,61 @@ move_and_produce() {
 
 the_writer_follows_a_broker_to_another_directory() {
 	move_and_produce
-	stop_writer
+	thaw_and_stop_writer
+	writer_exits 0
 	restores 1 25
 }
 
 the_old_directory_is_not_taken_for_the_new_one() {
 	move_and_produce
 	stop_broker
+	thaw_and_stop_writer
+	writer_exits 7
+	has_logged 'data_dir in .*broker.ini has changed'
+}
+
+an_early_edit_of_data_dir_costs_no_record() {
+	start_broker
+	start_writer --every 1h
+	put 1 5
+	sed -i 's|^data_dir = .*|data_dir = moved|' broker.ini
+	stop_broker
 	stop_writer 7
-	has_logged 'has moved from'
+	restores 1 5
+}
+
+# broker.ini stays the same, because "data" is a link.
+a_move_during_an_outage_is_noticed() {
+	mkdir old
+	ln -s old data
+	start_broker
+	start_writer
+	mv dest away
+	put 1 5
+	logs 'the destination is unavailable'
+	stop_broker
+	cp -a old new
+	ln -sfn new data
+	start_broker
+	put 6 25
+	await_rounds 2
+	stop_broker
+	mv away dest
+	stop_with_everything
+	restores 1 25
+}
+
+a_writer_that_starts_in_an_outage_finds_the_stopped_broker() {
+	start_broker
+	back_up
+	mv dest away
+	launch_writer
+	logs 'the destination is unavailable'
+	put 1 5
+	stop_broker
+	mv away dest
+	stop_with_everything
+	restores 1 5
 }
 
 # ---- logs without a valid marker ----
@@ -208,6 +324,7 @@ a_stale_marker_makes_the_round_late() {
 	put 1 10
 	start_writer --every 1h
 	stop_broker
+	freeze_writer
 	cp -p data/worker-0.stopped marker
 	cp -p "$first_segment" segment
 	start_broker
@@ -215,7 +332,8 @@ a_stale_marker_makes_the_round_late() {
 	kill_broker
 	mv marker data/worker-0.stopped
 	touch -r segment "$first_segment"
-	stop_writer 7
+	thaw_and_stop_writer
+	writer_exits 7
 	has_logged 'late: t-0: the partition is closed'
 }
 
@@ -243,6 +361,7 @@ restart_with_a_new_topic() {
 	put 1 5
 	start_writer --every 1h
 	stop_broker
+	freeze_writer
 	topics+=$'\nv = 1' LOGBROKER_TEST_WORKERS=3 start_broker
 	put 1 5 v
 	stop_broker
@@ -250,7 +369,8 @@ restart_with_a_new_topic() {
 
 a_new_topic_is_copied_with_its_settings() {
 	restart_with_a_new_topic
-	stop_with_everything
+	thaw_and_stop_writer
+	ends_with_everything
 	restores 1 5
 	holds 1 5 v
 	cmp broker.ini restored/broker.ini
@@ -259,7 +379,8 @@ a_new_topic_is_copied_with_its_settings() {
 a_new_topic_without_a_marker_makes_the_round_late() {
 	restart_with_a_new_topic
 	rm "$(grep -l v-0 data/worker-*.stopped)"
-	stop_writer 7
+	thaw_and_stop_writer
+	writer_exits 7
 	has_logged 'late: v-0'
 }
 
@@ -284,9 +405,13 @@ the_directory_of_a_removed_topic_is_not_new() {
 	stop_broker
 	topics='t = 1' start_broker
 	start_writer --every 1h
+	stop_broker
+	freeze_writer
+	topics='t = 1' start_broker
 	put 1 5
 	stop_broker
-	stop_with_everything
+	thaw_and_stop_writer
+	ends_with_everything
 	restores 1 5
 }
 
@@ -364,6 +489,18 @@ a_running_broker_is_named() {
 	restores 1 5
 }
 
+# The last round needs two pieces, and the first one takes as long as --timeout.
+a_copy_that_the_timeout_ends_is_named() {
+	start_broker
+	launcher=(env LD_PRELOAD="$build/tests/faults/interrupt.so" INTERRUPT_AT='rename *000000002-*' INTERRUPT_WITH='sleep 2')
+	start_writer --every 1h --timeout 2s
+	put_noise 2000000
+	put_noise 2000000
+	stop_broker
+	stop_writer 7
+	has_logged '--timeout has ended the copy'
+}
+
 # ---- no clean stop ----
 
 # no_marker_gives_status_7 COMMAND
@@ -388,7 +525,7 @@ a_writer_that_starts_after_the_stop_gives_status_7() {
 	launch_writer
 	await is_waiting
 	stop_writer 7
-	has_logged 'has not reached the broker; start the broker and the backup again'
+	has_logged 'has not reached the broker.* start the broker and the backup again'
 }
 
 # ---- a start before the broker ----
@@ -416,11 +553,19 @@ check a_change_after_that_round_gives_status_7 repair_a_record
 check a_change_after_that_round_gives_status_7 run_and_crash
 check a_change_after_that_round_gives_status_7 mv data moved
 check a_change_after_that_round_gives_status_7 mv data/u-0 moved
+check a_change_after_that_round_gives_status_7 replace_the_data_with_a_copy
+check a_held_lock_gives_status_7
+check a_piece_that_is_lost_before_the_last_round_is_replaced
+check a_piece_that_is_lost_before_that_round_is_replaced
+check a_failed_round_keeps_the_loaded_settings
 check a_piece_that_is_lost_after_that_round_gives_status_7
 check an_outage_only_delays_that_round
 check a_second_stop_gets_its_own_round
 check the_writer_follows_a_broker_to_another_directory
 check the_old_directory_is_not_taken_for_the_new_one
+check an_early_edit_of_data_dir_costs_no_record
+check a_move_during_an_outage_is_noticed
+check a_writer_that_starts_in_an_outage_finds_the_stopped_broker
 check a_stale_marker_makes_the_round_late
 check a_closed_partition_makes_the_round_late
 check a_new_topic_is_copied_with_its_settings
@@ -432,6 +577,7 @@ check a_stop_that_outlasts_the_timeout_gives_status_7
 check a_stop_during_the_last_round_gets_one_more
 check a_crash_during_the_last_round_gives_status_7
 check a_running_broker_is_named
+check a_copy_that_the_timeout_ends_is_named
 check no_marker_gives_status_7 kill_broker
 check no_marker_gives_status_7 stop_without_a_marker
 check a_writer_that_starts_after_the_stop_gives_status_7

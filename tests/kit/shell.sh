@@ -91,6 +91,7 @@ stop_broker() {
 
 # Killed workers can hold the lock a little longer than their supervisor lives.
 kill_broker() {
+	signal_broker STOP	# or a worker could see its supervisor die, and stop cleanly
 	{ signal_broker KILL; wait "$broker" || :; } 2>/dev/null
 	[ ! -e data/lock ] || await flock -n data/lock true
 }

@@ -8,6 +8,7 @@
 #include "client/shared/tool.h"
 #include "client/tool/control.h"
 #include "common/crc32c.h"
+#include "worker/storage/file.h"
 
 enum { HTTP_UNAVAILABLE = 503 };
 
@@ -29,6 +30,12 @@ watch_is_same_stop(const struct stopped_stamp *a, const struct stopped_stamp *b)
 	return a->wall_ns == b->wall_ns && a->sum == b->sum;
 }
 
+bool
+watch_is_used_stop(const struct watch *watch, const struct watch_sight *sight)
+{
+	return watch->is_stop_used && watch_is_same_stop(&sight->stop, &watch->stop);
+}
+
 /* An unreadable file keeps its earlier sum. */
 static uint32_t
 sum_data_dir_lines(const struct watch *watch)
@@ -44,17 +51,6 @@ sum_data_dir_lines(const struct watch *watch)
 			sum ^= crc32c(line, strcspn(line, "\r\n"));
 	fclose(file);
 	return sum;
-}
-
-/* A move leaves the old directory with valid markers, and a broker may have run in the new one between two rounds. */
-static enum stopped_result
-read_stop(const struct watch *watch, struct source *left, struct stopped_stamp *stamp)
-{
-	enum stopped_result result = stopped_read(&watch->answer, left, stamp);
-
-	if (result == STOPPED_CLEANLY && sum_data_dir_lines(watch) != watch->data_dir_sum)
-		return STOPPED_UNKNOWN;
-	return result;
 }
 
 static enum watch_phase
@@ -77,12 +73,6 @@ ask_readiness(const struct options *options)
 	return phase;
 }
 
-bool
-watch_is_ready(const struct watch *watch)
-{
-	return ask_readiness(watch->options) == WATCH_READY;
-}
-
 struct watch_sight
 watch_look(const struct watch *watch)
 {
@@ -93,12 +83,14 @@ watch_look(const struct watch *watch)
 
 	if (sight.phase != WATCH_GONE)
 		return sight;
-	result = read_stop(watch, &left, &stamp);
+	result = stopped_read(&watch->answer, &left, &stamp);
 	source_free(&left);
-	if (result == STOPPED_CLEANLY)
-		sight = (struct watch_sight){ WATCH_STOPPED, stamp };
-	else if (result == STOPPED_LOCKED)
+	if (result == STOPPED_LOCKED)
 		sight.phase = WATCH_CHANGING;
+	if (result != STOPPED_CLEANLY)
+		return sight;
+	sight.phase = sum_data_dir_lines(watch) == watch->data_dir_sum ? WATCH_STOPPED : WATCH_MOVED;
+	sight.stop = stamp;
 	return sight;
 }
 
@@ -109,9 +101,13 @@ watch_explain(const struct watch *watch, const struct watch_sight *sight)
 	bool is_down = sight->phase == WATCH_GONE || sight->phase == WATCH_STOPPED;
 
 	if (sight->phase == WATCH_CHANGING)
-		tool_say("the broker has not finished its start or stop within --timeout, or a tool holds its lock");
+		tool_say("the broker at %s has not finished its start or stop within --timeout, or another program holds its lock",
+		    watch->options->control);
+	else if (sight->phase == WATCH_MOVED)
+		tool_say("data_dir in %s has changed, so a broker may have run in another directory; %s", watch->answer.config,
+		    advice);
 	else if (sight->phase == WATCH_GONE && !watch_has_answer(watch))
-		tool_say("this run of the backup has not reached the broker; %s", advice);
+		tool_say("this run of the backup has not reached the broker's data directory; if --control is right, %s", advice);
 	else if (is_down && watch_has_stop(watch) && !watch_is_same_stop(&sight->stop, &watch->stop))
 		tool_say("%s was changed or moved after the broker stopped; %s", watch->answer.data_dir, advice);
 	else if (sight->phase == WATCH_GONE)
@@ -126,7 +122,7 @@ take_stop(struct watch *watch, struct source *source)
 	struct stopped_stamp stamp;
 
 	source_free(source);
-	if (read_stop(watch, source, &stamp) != STOPPED_CLEANLY)
+	if (stopped_read(&watch->answer, source, &stamp) != STOPPED_CLEANLY)
 		return false;
 	if (stamp.wall_ns > watch->stop.wall_ns) {
 		watch->stop = stamp;
@@ -153,13 +149,33 @@ note_answer(struct watch *watch, const struct source *source, bool is_open)
 		watch->data_dir_sum = sum_data_dir_lines(watch);
 }
 
+bool
+watch_notice_start(struct watch *watch)
+{
+	struct source source = { 0 };
+	struct folder data = { .fd = -1 };
+	struct stat st;
+
+	if (stat(watch->options->control, &st) == -1 || file_modified_ns(&st) == watch->socket_ns)
+		return false;
+	if (ask_readiness(watch->options) != WATCH_READY)
+		return false;
+	watch->socket_ns = file_modified_ns(&st);
+	tool_mute(true);
+	if (source_ask(&source, watch->options) == TOOL_DONE)
+		note_answer(watch, &source, source_open_data(&source, &data) == TOOL_DONE);
+	tool_mute(false);
+	folder_close(&data);
+	source_free(&source);
+	return true;
+}
+
 int
 watch_find_ends(struct watch *watch, struct source *source, struct folder *data)
 {
 	int result;
 
-	watch->was_away = !control_is_listening(watch->options);
-	if (watch->was_away && take_stop(watch, source))
+	if (!control_is_listening(watch->options) && take_stop(watch, source))
 		return source_open_data(source, data);
 	result = source_flush(source, watch->options);
 	if (result != TOOL_DONE)

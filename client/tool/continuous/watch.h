@@ -11,35 +11,41 @@
 struct watch {
 	const struct options *options;
 	struct source answer;		/* the broker's last one; empty: the data directory is unknown */
+	int64_t socket_ns;		/* when the last broker that was noticed made its control socket */
 	uint32_t data_dir_sum;		/* of the lines that set data_dir in its broker.ini */
 	struct stopped_stamp stop;	/* the last one that gave the ends; zero again when a broker answers */
 	bool is_stop_used;		/* the owner sets this; the same stop then gives no ends again */
-	bool was_away;			/* nothing listened at the last look; the owner clears this */
 };
 
 enum watch_phase {
 	WATCH_READY,
 	WATCH_CHANGING,		/* a broker starts or stops, or is silent */
 	WATCH_STOPPED,		/* cleanly */
+	WATCH_MOVED,		/* cleanly, but broker.ini names another data_dir now, where a broker may have run */
 	WATCH_GONE,		/* nothing listens, and no marker says where the logs end */
 	WATCH_FAILING,		/* the socket gives an error, which watch_find_ends reports */
 };
 
 struct watch_sight {
 	enum watch_phase phase;
-	struct stopped_stamp stop;	/* zero unless WATCH_STOPPED */
+	struct stopped_stamp stop;	/* zero without a clean stop */
 };
 
-/* These two report nothing. */
-bool watch_is_ready(const struct watch *watch);
+/* Reports nothing. */
 struct watch_sight watch_look(const struct watch *watch);
 
-/* Reports why a broker in this state gives no final ends, if that is so. */
+/* Returns true once for each new broker that is ready, and notes its data directory. Reports nothing, and is cheap otherwise. */
+bool watch_notice_start(struct watch *watch);
+
+/* Says why the broker's last records may be missing. Says nothing if its state is not the cause. */
 void watch_explain(const struct watch *watch, const struct watch_sight *sight);
 bool watch_is_same_stop(const struct stopped_stamp *a, const struct stopped_stamp *b);
 
 /* Like source_flush and source_open_data, or with the ends of a clean stop. Reports its errors and returns an enum tool_exit. */
 int watch_find_ends(struct watch *watch, struct source *source, struct folder *data);
+
+/* Returns true if a round has used the stop that `sight` shows. */
+bool watch_is_used_stop(const struct watch *watch, const struct watch_sight *sight);
 
 bool watch_has_answer(const struct watch *watch);
 /* Returns true from the first ends of a clean stop until a broker answers. */

@@ -23,7 +23,7 @@
 enum { PATIENCE_MS = 60000, WEEK_MS = 7 * STATE_DAY_MS, DAMAGE_PAUSE_ROUNDS = 60, LAST_ROUNDS = 3 };
 /* A broker that starts at the same time gets this long, before its absence is logged. */
 enum { QUIET_MS = 30000 };
-/* The writer looks for a missing broker this often, and for the end of its start or stop. */
+/* The writer looks for a new broker this often, and for the end of its start or stop. */
 enum { LOOK_MS = 1000, NAP_MS = 50 };
 /* After --timeout, the last upload and the audit get this long. With the default, that fits the 90 s of the unit. */
 enum { STOP_GRACE_MS = 50000 };
@@ -303,15 +303,19 @@ is_quiet(const struct writer *w, int64_t now_ms)
 	return !watch_has_answer(&w->round.watch) && now_ms < w->quiet_end_ms;
 }
 
+/* A missing broker is no fault just after the writer's start, or after its clean stop. */
 static bool
-is_before_broker(const struct writer *w)
+may_broker_be_away(const struct writer *w)
 {
-	enum watch_phase phase;
+	const struct watch *watch = &w->round.watch;
+	struct watch_sight sight;
 
-	if (tool_stopped() || !is_quiet(w, read_clock(w)))
+	if (tool_stopped() || (!watch->is_stop_used && !is_quiet(w, read_clock(w))))
 		return false;
-	phase = watch_look(&w->round.watch).phase;
-	return phase == WATCH_GONE || phase == WATCH_CHANGING;
+	sight = watch_look(watch);
+	if (watch->is_stop_used)
+		return watch_is_used_stop(watch, &sight);
+	return sight.phase == WATCH_GONE || sight.phase == WATCH_CHANGING;
 }
 
 static int
@@ -319,15 +323,13 @@ begin_round(struct writer *w)
 {
 	int result;
 
-	if (is_before_broker(w)) {
-		w->round.watch.was_away = true;
+	if (may_broker_be_away(w))
 		return TOOL_UNREACHABLE;
-	}
 	trouble_begin_attempt(&w->broker);
 	result = round_begin(&w->round);
 	w->cannot_read_data = result == TOOL_INTERNAL;
 	if (result == TOOL_DONE && watch_has_stop(&w->round.watch)) {
-		tool_mute(false);	/* the broker is not available again */
+		tool_mute(false);	/* a round from markers does not end the broker's outage */
 	} else if (result == TOOL_USAGE || trouble_end_attempt(&w->broker, result) != TOOL_DONE) {
 		note_waiting(w, false);
 		return result;
@@ -353,7 +355,8 @@ advance_leader(struct writer *w, bool *has_more)
 	if (result == TOOL_DONE && !piece.is_full) {
 		note_waiting(w, piece.must_wait);
 		trouble_log_changes("late: ", piece.lacks, &w->lacks);
-		w->round.watch.is_stop_used = watch_has_stop(&w->round.watch) && w->stop_ms == 0;
+		/* The last round may be repeated, and so may one whose piece an audit has dropped. */
+		w->round.watch.is_stop_used = watch_has_stop(&w->round.watch) && w->stop_ms == 0 && !w->state.current.is_broken;
 	}
 	free(piece.lacks);
 	is_restorable = !w->state.current.is_broken && !w->upload.has_rival && !has_extra_partitions(w);
@@ -383,11 +386,22 @@ static void
 note_used_stop(struct writer *w, bool is_complete)
 {
 	w->is_stop_complete = is_complete;
-	tool_say("the broker stopped at %s, and the backup %s; it makes no point until a broker answers",
+	tool_say("the broker stopped at %s, and the backup %s; it makes no point until a broker has run again",
 	    format_broker_stop(w).text, is_complete ? "has all its records" : "is late");
 }
 
-/* A signal ends a long round, so that the last one can take the newest records. That one is good only after an audit. */
+/* A signal ends a long round, so that the last one can take the newest records. */
+static bool
+may_send_more(const struct writer *w)
+{
+	if (!tool_stopped() || read_clock(w) < w->stop_ms)
+		return true;
+	if (w->stop_ms != 0)
+		tool_say("--timeout has ended the copy; it continues when the broker and the backup run again");
+	return false;
+}
+
+/* The last round is good only after an audit. */
 static int
 run_round(struct writer *w)
 {
@@ -403,7 +417,7 @@ run_round(struct writer *w)
 	has_more = result == TOOL_DONE;
 	while (has_more) {
 		result = advance_leader(w, &has_more);
-		has_more = has_more && (!tool_stopped() || read_clock(w) < w->stop_ms);
+		has_more = has_more && may_send_more(w);
 		if (has_more)
 			send_report(w, BACKUP_BEHIND);
 		else if (w->round.watch.is_stop_used)
@@ -434,19 +448,16 @@ use_pause(struct writer *w, int round_result, int64_t end_ms)
 	folder_close(&w->round.data);
 }
 
-/* Ends early if a missing broker has become ready. */
+/* Ends early for a broker that has started. */
 static void
 sleep_until(struct writer *w, int64_t end_ms)
 {
 	struct pollfd stop = { .fd = tool_stop_fd(), .events = POLLIN };
-	struct watch *watch = &w->round.watch;
 
 	for (int64_t left_ms; !tool_stopped() && (left_ms = end_ms - read_clock(w)) > 0;) {
-		poll(&stop, 1, (int)(watch->was_away ? MIN(left_ms, LOOK_MS) : left_ms));
-		if (watch->was_away && watch_is_ready(watch)) {
-			watch->was_away = false;
+		poll(&stop, 1, (int)MIN(left_ms, LOOK_MS));
+		if (watch_notice_start(&w->round.watch))
 			return;
-		}
 	}
 }
 
@@ -473,44 +484,50 @@ await_broker(const struct writer *w)
 static int
 try_last_round(struct writer *w, const struct watch_sight *sight)
 {
-	const struct watch *watch = &w->round.watch;
 	int result;
 
-	if (!watch->is_stop_used || !watch_is_same_stop(&sight->stop, &watch->stop))
+	if (!watch_is_used_stop(&w->round.watch, sight))
 		return run_round(w);
 	result = upload_settle(&w->upload);
-	return result != TOOL_DONE || (w->is_stop_complete && upload_is_whole(&w->upload)) ? result : TOOL_PARTLY;
+	if (result != TOOL_DONE)
+		return result;
+	return w->is_stop_complete && upload_is_whole(&w->upload) ? TOOL_DONE : TOOL_PARTLY;
 }
 
-/* Repeats the round if the broker has stopped or started meanwhile, or if the destination has failed or has lost a piece. */
+/* The destination gets LAST_ROUNDS tries. A broker that has changed gets one more round, even after those and after --timeout. */
+static bool
+may_repeat_last_round(const struct writer *w, int tries, bool has_broker_changed)
+{
+	if (w->upload.outage.is_on || w->state.current.is_broken)
+		return tries < LAST_ROUNDS && read_clock(w) < w->stop_ms;
+	return has_broker_changed && tries <= LAST_ROUNDS;
+}
+
+/* The round counts only if the broker was in the same state before and after it. */
 static int
 run_last_round(struct writer *w)
 {
 	struct watch_sight before, after;
+	bool has_changed;
+	int tries = 0;
 
 	tool_say("sending the last round; a second signal ends it");
 	w->stop_ms = read_clock(w) + w->options->timeout_ms;
 	after = await_broker(w);
-	for (int i = 1;; i++) {
+	do {
 		int result = try_last_round(w, &after);
-		bool has_changed, may_pass;
 
 		if (is_fatal(result))
 			return result;
 		before = after;
-		after = before.phase == WATCH_CHANGING ? before : await_broker(w);
+		if (before.phase != WATCH_CHANGING)
+			after = await_broker(w);
 		has_changed = after.phase != before.phase || !watch_is_same_stop(&after.stop, &before.stop);
-		if (result == TOOL_DONE && !has_changed && after.phase != WATCH_CHANGING)
+		if (result == TOOL_DONE && !has_changed && (after.phase == WATCH_READY || after.phase == WATCH_STOPPED))
 			return TOOL_DONE;
-		if (w->upload.outage.is_on || w->state.current.is_broken)
-			may_pass = i < LAST_ROUNDS && read_clock(w) < w->stop_ms;
-		else
-			may_pass = i <= LAST_ROUNDS && has_changed && after.phase != WATCH_CHANGING;
-		if (!may_pass) {
-			watch_explain(&w->round.watch, &after);
-			return TOOL_PARTLY;
-		}
-	}
+	} while (may_repeat_last_round(w, ++tries, has_changed && after.phase != WATCH_CHANGING));
+	watch_explain(&w->round.watch, &after);
+	return TOOL_PARTLY;
 }
 
 /* ---- the program ---- */
@@ -520,8 +537,11 @@ run_rounds(struct writer *w)
 {
 	while (!tool_stopped()) {
 		int64_t began_ms = read_clock(w), end_ms = began_ms + w->options->every_ms;
-		int result = run_round(w);
+		int result;
 
+		/* While the destination fails, no round asks the broker for its data directory. */
+		watch_notice_start(&w->round.watch);
+		result = run_round(w);
 		if (is_fatal(result))
 			return result;
 		send_report(w, NO_EVENT);
