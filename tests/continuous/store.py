@@ -43,6 +43,7 @@ class LostAnswer:
 Fault = Refusal | Cut | LostAnswer | None
 BUSY = Refusal(503, "ServiceUnavailable")
 DENIED = Refusal(403, "AccessDenied")
+NOT_FOUND = Refusal(404, "NotFound")  # from a proxy whose store restarts
 ARCHIVED = Refusal(403, "InvalidObjectState")
 
 

@@ -211,9 +211,12 @@ class Site:
             self.produce(records)
             writer.catch_up()
 
-    def launch_restore(self) -> Program:
+    def launch_restore(self, *options: str) -> Program:
         shutil.rmtree(self.home / "restored", ignore_errors=True)
-        return self.launch("restore", "restore", self.dest, "restored")
+        return self.launch("restore", "restore", *options, self.dest, "restored")
+
+    def launch_guard(self, root: str = "") -> Program:
+        return self.launch("guard", "restore", "--guard", root or self.dest, "new")
 
     def read_restored(self) -> list[str]:
         return self.run("logbroker", "dump", "--framing", "lines", "restored/t-0").split()

@@ -14,8 +14,9 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 sys.dont_write_bytecode = True
-from store import BUSY, DENIED, Cut, Fault, LostAnswer, Request  # noqa: E402
+from store import BUSY, DENIED, NOT_FOUND, Cut, Fault, LostAnswer, Request  # noqa: E402
 from store_kit import OTHER_PASSWORD, TOP, Program, Site, expect_status, finish, list_children, open_site, passes  # noqa: E402
+from store_kit import wait_for  # noqa: E402
 from store_sftp import serve_sftp  # noqa: E402
 
 PLAIN, CRYPT, BOTH = ["plain"], ["crypt"], ["plain", "crypt"]
@@ -23,6 +24,7 @@ LOSS = "is missing or short"
 DAMAGE = "torn|damaged|cannot decrypt"
 # An encrypted piece has a header of 32 bytes, and then blocks of 64 KiB and 16 bytes.
 IN_HEADER, AFTER_HEADER, IN_BLOCK, AFTER_BLOCK = 20, 32, 1000, 32 + 65552
+ALWAYS, DAY_S = 1000, 86400
 LARGE = 1500  # records, for a piece of two blocks
 ROWS: dict[str, Callable[[Site], None]] = {}
 Check = Callable[..., None]
@@ -58,6 +60,32 @@ def store_backup(site: Site, pieces: int = 3, records: int = 10) -> list[str]:
 
 def fail_downloads(site: Site, key: str, fault: Fault) -> None:
     site.store.choose_fault = lambda request: fault if request == ("get", key) else None
+
+
+def fail_listings(site: Site, prefix: str, fault: Fault, count: int) -> None:
+    faults = iter([fault] * count)
+    site.store.choose_fault = lambda request: next(faults, None) if request == ("list", prefix) else None
+
+
+def list_folders(site: Site) -> list[str]:
+    """Returns their prefixes."""
+    return sorted({key.rsplit("/", 2)[0] + "/" for key in site.list_pieces()})
+
+
+def begin_second_folder(site: Site) -> Program:
+    """The first folder has 10 records, and the second 40."""
+    writer = start_writer(site)
+    writer.step(7 * DAY_S)
+    writer.run_until("the second folder", lambda: len(list_folders(site)) == 2)
+    writer.catch_up()
+    site.send(writer, records=30)
+    return writer
+
+
+def await_expiry(site: Site, writer: Program) -> None:
+    """The writer does not nap, because its child stays until the next round."""
+    site.clock.advance(7 * DAY_S)
+    wait_for("the expiry", lambda: site.clock.advance(1) or writer.said("the expired folder"))
 
 
 def list_problems(site: Site) -> list[str]:
@@ -219,6 +247,15 @@ def late_listings_begin_no_new_folder(site: Site, lag_s: int) -> None:
 
 
 @row(PLAIN)
+def a_folder_is_not_deleted_by_a_404(site: Site) -> None:
+    writer = begin_second_folder(site)
+    first = list_folders(site)[0]
+    fail_listings(site, first, NOT_FOUND, ALWAYS)
+    await_expiry(site, writer)
+    assert not writer.said("deleted the expired folder"), "the writer forgot a folder that still exists"
+
+
+@row(PLAIN)
 def an_idle_writer_makes_no_request_between_its_hourly_points(site: Site) -> None:
     site.produce()
     site.restart_broker()  # A running broker writes its index at some later time, which makes a piece.
@@ -307,6 +344,32 @@ def variables_change_no_listing(site: Site, variables: dict[str, str]) -> None:
     site.expect_exact_restore()
 
 
+@row(BOTH, one_404=(NOT_FOUND, 1), lasting_404=(NOT_FOUND, ALWAYS))
+@row(PLAIN, one_403=(DENIED, 1))
+def a_failed_listing_hides_no_folder(site: Site, fault: tuple[Fault, int]) -> None:
+    begin_second_folder(site).kill()
+    fail_listings(site, list_folders(site)[1], *fault)
+    if fault[1] == ALWAYS:
+        expect_status(site.launch_restore().finish(limit_s=60), 4)
+        expect_status(site.launch("list", "restore", "--list", site.dest).finish(limit_s=60), 4)
+    else:
+        site.expect_exact_restore()
+
+
+@row(PLAIN)
+def a_folder_may_expire_during_a_restore(site: Site) -> None:
+    def expire(request: Request) -> Fault:
+        if request != ("list", first):
+            return None
+        site.store.objects = {key: item for key, item in site.store.objects.items() if not key.startswith(first)}
+        return NOT_FOUND  # as over SFTP
+
+    begin_second_folder(site).kill()
+    first = list_folders(site)[0]
+    site.store.choose_fault = expire
+    site.expect_records(site.launch_restore("--at", "tomorrow"))
+
+
 def restore_into_outage(site: Site) -> Program:
     """The server goes away after the download of the last piece, which comes first."""
     keys = store_backup(site)
@@ -360,6 +423,17 @@ def a_restore_adapts_to_ten_logins(site: Site) -> None:
     site.expect_exact_restore()
     print(f"| {pieces} pieces over SFTP with ten logins: {time.monotonic() - began:.0f} s, {relay.refused} logins refused")
     assert relay.refused <= 15, "rclone pauses for up to two seconds after each refused login"
+
+
+# ---- the guard ----
+
+
+@row(PLAIN, at_the_root=(f"/{TOP}", 1, 8), below=("", 1, 8), lasting=("", ALWAYS, 4))
+def a_404_hides_no_backup_from_the_guard(site: Site, case: tuple[str, int, int]) -> None:
+    path, count, status = case
+    store_backup(site, 1)
+    fail_listings(site, TOP, NOT_FOUND, count)
+    expect_status(site.launch_guard(f"rclone:server:bucket{path}").finish(), status)
 
 
 def run_row(name: str) -> None:

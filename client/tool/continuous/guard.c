@@ -86,17 +86,29 @@ inspect_directory(const char *name, void *context)
 {
 	struct search *s = context;
 	const struct remote_path path = remote_join_path(&s->root, name, "");
-	const struct remote remote = { path.text, s->root.rclone == NULL ? NULL : path.text };
+	struct remote remote = s->root;
 	struct labels folders = { 0 };
 	int64_t time_ms = SINGLE_COPY, any_ms = -1;
-	int result = remote_list(&remote, NULL, &folders);
+	int result;
 
+	remote.name = path.text;
+	remote.rclone = s->root.rclone == NULL ? NULL : path.text;
+	result = remote_list_known(&remote, NULL, &folders);
 	if (result == TOOL_DONE && folders.count > 0)
 		result = points_find_newest(&remote, &folders, &time_ms, &any_ms);
 	if (result == TOOL_DONE && (folders.count > 0 || remote_is_single_copy(&remote)))
 		result = add_backup(s, *name == '\0' ? "." : name, time_ms, any_ms);
 	free(folders.items);
 	return result;
+}
+
+/* The first listing proves that the root exists. */
+static int
+search_root(struct search *s)
+{
+	int result = remote_visit_directories(&s->root, inspect_directory, s);
+
+	return result == TOOL_DONE ? inspect_directory("", s) : result;
 }
 
 static int
@@ -153,10 +165,9 @@ guard_check(const char *root, const char *data_dir)
 	if (result != TOOL_DONE || has_log)
 		return result;
 	result = remote_init(&s.root, root);
+	s.root.retries = true;
 	if (result == TOOL_DONE)
-		result = inspect_directory("", &s);
-	if (result == TOOL_DONE)
-		result = remote_visit_directories(&s.root, inspect_directory, &s);
+		result = search_root(&s);
 	if (result != TOOL_DONE)
 		tool_say("%s has no log, and it is unknown whether %s has a backup; do not start the broker yet", data_dir, root);
 	else if (s.count > 0)

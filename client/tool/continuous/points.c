@@ -70,7 +70,8 @@ report_writers(const struct remote *remote, const struct labels *folders, int64_
 
 	tool_say("two writers have used %s, as after a machine was cloned; choose a history with --at PIECE", remote->name);
 	for (size_t i = 0; i < folders->count; i++)
-		if (folders->items[i].number >= first_folder && remote_list(remote, &folders->items[i], &pieces) == TOOL_DONE)
+		if (folders->items[i].number >= first_folder &&
+		    remote_list_known(remote, &folders->items[i], &pieces) == TOOL_DONE)
 			report_ends(&folders->items[i], &pieces);
 	free(pieces.items);
 	return TOOL_RANGE;
@@ -101,7 +102,7 @@ search_folder(const struct remote *remote, const struct label *folder, const str
     struct label *best)
 {
 	struct labels pieces = { 0 };
-	int result = remote_list(remote, folder, &pieces);
+	int result = remote_list_known(remote, folder, &pieces);
 	bool found = false;
 
 	if (folder->number == wish->limit_folder)
@@ -189,7 +190,7 @@ points_find_newest(const struct remote *remote, const struct labels *folders, in
 	for (size_t i = folders->count; i > 0 && result == TOOL_DONE && *time_ms == -1; i--) {
 		int64_t gap;
 
-		result = remote_list(remote, &folders->items[i - 1], &pieces);
+		result = remote_list_known(remote, &folders->items[i - 1], &pieces);
 		gap = find_gap(&pieces);
 		for (size_t k = 0; k < pieces.count && pieces.items[k].number < gap; k++)
 			if (pieces.items[k].kind == LABEL_POINT)
@@ -278,7 +279,10 @@ points_print(const struct remote *remote, const struct labels *folders, enum opt
 		output_print(&table.output, "%-24s  %-24s  %7s  %-8s  %s\n", "FIRST", "LAST", "POINTS", "STATE", "FOLDER");
 	if (form == OPTIONS_OUTPUT_JSON)
 		output_print(&table.output, "[");
-	for (size_t i = 0; i < folders->count && (result = remote_list(remote, &folders->items[i], &pieces)) == TOOL_DONE; i++) {
+	for (size_t i = 0; i < folders->count; i++) {
+		result = remote_list_known(remote, &folders->items[i], &pieces);
+		if (result != TOOL_DONE)
+			break;
 		print_folder(&table, &folders->items[i], &pieces);
 		if (folders->items[i].number < shared_folder && find_twins(&pieces, 1) != INT64_MAX)
 			shared_folder = folders->items[i].number;

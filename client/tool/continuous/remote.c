@@ -8,13 +8,14 @@
 #include "client/shared/tool.h"
 #include "client/tool/backup/catalog.h"
 #include "client/tool/continuous/rclone.h"
+#include "client/tool/continuous/trouble.h"
 #include "common/array.h"
 #include "common/number.h"
 #include "worker/storage/file.h"
 
 #define RCLONE_PREFIX "rclone:"
 
-enum { NAME_BYTES_MAX = PATH_MAX - 512, COPY_BYTES = 32 * 1024 };
+enum { NAME_BYTES_MAX = PATH_MAX - 512, COPY_BYTES = 32 * 1024, TRIES = 3 };
 
 struct remote_path
 remote_join_path(const struct remote *remote, const char *directory, const char *file)
@@ -68,7 +69,7 @@ remote_init(struct remote *remote, const char *name)
 	bool uses_rclone = strncmp(name, RCLONE_PREFIX, strlen(RCLONE_PREFIX)) == 0;
 	enum rclone_outcome outcome;
 
-	*remote = (struct remote){ name, uses_rclone ? name + strlen(RCLONE_PREFIX) : NULL };
+	*remote = (struct remote){ .name = name, .rclone = uses_rclone ? name + strlen(RCLONE_PREFIX) : NULL };
 	if (*name == '\0' || strlen(name) > NAME_BYTES_MAX) {
 		tool_say("DEST is empty or too long; name a directory, or rclone:REMOTE:PATH");
 		return TOOL_USAGE;
@@ -92,6 +93,7 @@ struct scanning {
 	const struct label *folder;	/* NULL: the folders are wanted */
 	const char *group;		/* the subdirectory of the folder that is being read, or NULL */
 	struct labels *labels;
+	bool is_absent;			/* rclone has not found the directory */
 };
 
 /* A disk's, and a file server's. */
@@ -159,9 +161,24 @@ add_line(struct scanning s, char *line)
 	return first == NULL ? 0 : add_entry(&s, second == NULL ? first : second, bytes);
 }
 
+/* A proxy answers "not found" while its store restarts, so that answer is retried too. */
+static enum rclone_outcome
+run_listing(const struct remote *remote, const char *format, const char *scope, const char *path, FILE *output)
+{
+	const char *arguments[] = { "lsf", format, scope, "--", path, NULL };
+
+	for (int i = 1;; i++) {
+		enum rclone_outcome outcome = rclone_run(arguments, NULL, output);
+
+		if (outcome == RCLONE_DONE || !remote->retries || i == TRIES || ftruncate(fileno(output), 0) == -1)
+			return outcome;
+		trouble_pause(i);
+	}
+}
+
 /* Reports its errors and returns an enum tool_exit. */
 static int
-list_with_rclone(const char *path, const struct scanning *s)
+list_with_rclone(const struct remote *remote, const char *path, struct scanning *s)
 {
 	const char *depth = s->folder != NULL && s->group == NULL ? "--recursive" : "--max-depth=1";
 	FILE *output = rclone_open_buffer();
@@ -170,13 +187,14 @@ list_with_rclone(const char *path, const struct scanning *s)
 	int done = 0;
 
 	if (output != NULL) {
-		outcome = rclone_run((const char *[]){ "lsf", "--format=sp", depth, "--", path, NULL }, NULL, output);
+		outcome = run_listing(remote, "--format=sp", depth, path, output);
 		while (outcome == RCLONE_DONE && done == 0 && fgets(line, sizeof(line), output) != NULL)
 			done = add_line(*s, line);
 		fclose(output);
 	}
+	s->is_absent = outcome == RCLONE_ABSENT;
 	if (done == 0)
-		return outcome == RCLONE_ABSENT ? TOOL_DONE : report_outcome(outcome, "list", path);
+		return s->is_absent ? TOOL_DONE : report_outcome(outcome, "list", path);
 	tool_say("out of memory");
 	return TOOL_INTERNAL;
 }
@@ -202,24 +220,62 @@ add_listing(const struct remote *remote, const char *directory, struct scanning 
 	const struct remote_path path = remote_join_path(remote, directory, "");
 
 	if (remote->rclone != NULL)
-		return list_with_rclone(path.text, s);
+		return list_with_rclone(remote, path.text, s);
 	if (folder_visit_path(AT_FDCWD, path.text, add_file, s) == 0)
 		return TOOL_DONE;
 	tool_say("cannot list %s: %s", path.text, tool_explain(errno));
 	return TOOL_UNREACHABLE;
 }
 
+static int
+replace_listing(const struct remote *remote, struct scanning *s)
+{
+	int result;
+
+	s->labels->count = 0;
+	s->labels->other.text[0] = '\0';
+	result = add_listing(remote, s->folder == NULL ? "" : label_format(s->folder).text, s);
+	sort_labels(s->labels);
+	return result;
+}
+
 int
 remote_list(const struct remote *remote, const struct label *folder, struct labels *labels)
 {
-	struct scanning s = { .folder = folder, .labels = labels };
-	int result;
+	return replace_listing(remote, &(struct scanning){ .folder = folder, .labels = labels });
+}
 
-	labels->count = 0;
-	labels->other.text[0] = '\0';
-	result = add_listing(remote, folder == NULL ? "" : label_format(folder).text, &s);
-	sort_labels(labels);
+static int
+report_not_found(const struct remote *remote, const char *directory)
+{
+	tool_say("cannot list %s: rclone has seen this directory, but now does not find it; check the server, and try again",
+	    remote_join_path(remote, directory, "").text);
+	return TOOL_UNREACHABLE;
+}
+
+/* Succeeds if a listing of the destination lacks the folder. */
+static int
+confirm_deletion(const struct remote *remote, const struct label *folder)
+{
+	struct labels folders = { 0 };
+	struct scanning s = { .labels = &folders };
+	int result = replace_listing(remote, &s);
+
+	if (s.is_absent || label_find(&folders, folder) != NULL)
+		result = report_not_found(remote, label_format(folder).text);
+	free(folders.items);
 	return result;
+}
+
+int
+remote_list_known(const struct remote *remote, const struct label *folder, struct labels *labels)
+{
+	struct scanning s = { .folder = folder, .labels = labels };
+	int result = replace_listing(remote, &s);
+
+	if (!s.is_absent)
+		return result;
+	return folder == NULL ? report_not_found(remote, "") : confirm_deletion(remote, folder);
 }
 
 int
@@ -230,7 +286,7 @@ remote_list_groups(const struct remote *remote, const struct label *folder, int6
 	labels->count = 0;
 	for (int64_t i = first / LABEL_GROUP_PIECES; result == TOOL_DONE && i <= last / LABEL_GROUP_PIECES; i++) {
 		const struct label_text group = label_format_group(folder, &(struct label){ .number = i * LABEL_GROUP_PIECES });
-		struct scanning s = { folder, strchr(group.text, '/') + 1, labels };
+		struct scanning s = { .folder = folder, .group = strchr(group.text, '/') + 1, .labels = labels };
 
 		result = add_listing(remote, group.text, &s);
 	}
@@ -265,7 +321,7 @@ print_directories(const struct remote *remote, FILE *output)
 	int fd;
 
 	if (remote->rclone != NULL) {
-		outcome = rclone_run((const char *[]){ "lsf", "--dirs-only", "--", remote->rclone, NULL }, NULL, output);
+		outcome = run_listing(remote, "--format=p", "--dirs-only", remote->rclone, output);
 		if (outcome != RCLONE_ABSENT)
 			return report_outcome(outcome, "list", remote->rclone);
 	} else if ((fd = open(remote->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) != -1 || errno != ENOENT) {
@@ -420,7 +476,9 @@ remote_delete(const struct remote *remote, const struct label *folder)
 	if (remote->rclone == NULL)
 		return delete_in_directory(remote, label_format(folder).text);
 	outcome = rclone_run((const char *[]){ "delete", "--rmdirs", "--", path.text, NULL }, NULL, NULL);
-	if (outcome != RCLONE_DONE && outcome != RCLONE_ABSENT)
+	if (outcome == RCLONE_ABSENT)
+		return confirm_deletion(remote, folder);
+	if (outcome != RCLONE_DONE)
 		return report_outcome(outcome, "delete", path.text);
 	rclone_run((const char *[]){ "rmdir", "--", path.text, NULL }, NULL, NULL);
 	return TOOL_DONE;

@@ -12,6 +12,7 @@
 struct remote {
 	const char *name;	/* as the user wrote it */
 	const char *rclone;	/* its part REMOTE:PATH; NULL: a directory */
+	bool retries;		/* a failed listing; the writer does not, because it has its rounds */
 };
 
 struct remote_path {
@@ -35,6 +36,12 @@ bool remote_is_single_copy(const struct remote *remote);
 int remote_list(const struct remote *remote, const struct label *folder, struct labels *labels);
 /* The same for the groups that have the pieces `first` to `last`. */
 int remote_list_groups(const struct remote *remote, const struct label *folder, int64_t first, int64_t last, struct labels *labels);
+
+/*
+ * Like remote_list, for a name that a listing has just shown. If rclone does not find it, that is a failure, except for a folder
+ * that has been deleted since.
+ */
+int remote_list_known(const struct remote *remote, const struct label *folder, struct labels *labels);
 
 /*
  * Calls `visit` for each subdirectory that is not a folder, until it fails. `visit` returns an enum tool_exit. TOOL_USAGE: the

@@ -72,8 +72,10 @@ parse_wish(const struct options *options, struct points_wish *wish)
 static int
 list_folders(struct restorer *r)
 {
-	int result = remote_list(&r->remote, NULL, &r->folders);
+	int result;
 
+	r->remote.retries = true;
+	result = remote_list(&r->remote, NULL, &r->folders);
 	if (result != TOOL_DONE || r->folders.count > 0)
 		return result;
 	if (remote_is_single_copy(&r->remote))
