@@ -436,6 +436,40 @@ def a_404_hides_no_backup_from_the_guard(site: Site, case: tuple[str, int, int])
     expect_status(site.launch_guard(f"rclone:server:bucket{path}").finish(), status)
 
 
+def set_crypt(site: Site, **settings: str) -> None:
+    site.environment |= {f"RCLONE_CONFIG_SECRET_{key.upper()}": value for key, value in settings.items()}
+
+
+@row(CRYPT, plain_names=("off", "standard", ""), at_the_root=("off", "standard", "first"), encrypted_names=("standard", "off", ""))
+def the_guard_finds_a_backup_whose_names_rclone_hides(site: Site, case: tuple[str, str, str]) -> None:
+    written, read, root = case
+    site.dest += "first"
+    set_crypt(site, filename_encryption=written)
+    store_backup(site, 1)
+    set_crypt(site, filename_encryption=read)
+    guard = site.launch_guard(f"rclone:secret:{root}")
+    expect_status(guard.finish(), 8)
+    assert guard.said(f"filename_encryption = {written}")
+
+
+@row(CRYPT)
+def the_guard_fails_only_for_names_that_it_cannot_decrypt(site: Site) -> None:
+    site.store.put_object(f"{TOP}photos/cat", b"cat")
+    set_crypt(site, filename_encryption="standard")
+    site.run("rclone", "rcat", "--s3-no-check-bucket", "secret:letters/bank", text="letter")
+    expect_status(site.launch_guard().finish(), 0)
+    set_crypt(site, password=OTHER_PASSWORD)
+    guard = site.launch_guard()
+    expect_status(guard.finish(), 2)
+    assert guard.said("check the password")
+
+
+@row(CRYPT, missing=NOT_FOUND, forbidden=DENIED)
+def the_guard_passes_a_first_start_that_has_only_its_own_path(site: Site, fault: Fault) -> None:
+    site.store.choose_fault = lambda request: None if request.key.startswith(f"{TOP}mine") else fault
+    expect_status(site.launch_guard("rclone:secret:mine").finish(), 0)
+
+
 def run_row(name: str) -> None:
     with open_site(name.endswith(":crypt")) as site:
         ROWS[name](site)

@@ -6,10 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "client/shared/tool.h"
 #include "client/tool/continuous/points.h"
+#include "client/tool/continuous/rclone.h"
 #include "common/array.h"
 #include "common/topics.h"
 #include "worker/storage/file.h"
@@ -27,6 +29,7 @@ struct search {
 	struct remote root;
 	struct found *backups;
 	size_t count, capacity;
+	size_t names, encrypted_names;	/* of the directories that the last search has seen in the root */
 };
 
 /* ---- the data directory ---- */
@@ -82,9 +85,8 @@ add_backup(struct search *s, const char *name, int64_t time_ms, int64_t any_ms)
 
 /* The name "" is the root itself. */
 static int
-inspect_directory(const char *name, void *context)
+inspect_directory(struct search *s, const char *name)
 {
-	struct search *s = context;
 	const struct remote_path path = remote_join_path(&s->root, name, "");
 	struct remote remote = s->root;
 	struct labels folders = { 0 };
@@ -102,13 +104,75 @@ inspect_directory(const char *name, void *context)
 	return result;
 }
 
+/* crypt writes blocks of 16 bytes in base32. */
+static bool
+looks_encrypted(const char *name)
+{
+	size_t length = strspn(name, "0123456789abcdefghijklmnopqrstuv"), blocks = length * 5 / 128;
+
+	return name[length] == '\0' && length == howmany(blocks * 128, 5);
+}
+
+static int
+inspect_subdirectory(const char *name, void *context)
+{
+	struct search *s = context;
+
+	s->names++;
+	if (looks_encrypted(name))
+		s->encrypted_names++;
+	return inspect_directory(s, name);
+}
+
 /* The first listing proves that the root exists. */
 static int
 search_root(struct search *s)
 {
-	int result = remote_visit_directories(&s->root, inspect_directory, s);
+	int result;
 
-	return result == TOOL_DONE ? inspect_directory("", s) : result;
+	s->names = s->encrypted_names = 0;
+	result = remote_visit_directories(&s->root, inspect_subdirectory, s);
+	return result == TOOL_DONE ? inspect_directory(s, "") : result;
+}
+
+/* The flag makes rclone act as if the remote had this filename_encryption. */
+static int
+search_with_setting(struct search *s, const char *setting, const char *flag)
+{
+	int result;
+
+	s->root.flag = flag;
+	tool_mute(true);
+	result = search_root(s);
+	tool_mute(false);
+	s->root.flag = NULL;
+	/* The setting changes the root's path too. That path may be missing or forbidden, although the server works. */
+	if (s->names == 0 && (result == TOOL_USAGE || result == TOOL_REFUSED))
+		return inspect_directory(s, "");
+	if (result != TOOL_DONE)
+		tool_say("cannot list %s with %s: %s", s->root.name, flag, rclone_explain());
+	else if (s->count > 0)
+		tool_say("rclone hides a backup in %s; to restore it, first give the crypt remote the line "
+		    "\"filename_encryption = %s\"", s->root.name, setting);
+	return result;
+}
+
+/*
+ * A crypt remote silently leaves out the names that do not fit its settings. rclone 1.73 ignores a flag that has its default
+ * value, so "Standard" has a capital letter.
+ */
+static int
+search_hidden_names(struct search *s)
+{
+	size_t shown = s->names;
+	int result = search_with_setting(s, "standard", "--crypt-filename-encryption=Standard");
+
+	if (result == TOOL_DONE && s->count == 0)
+		result = search_with_setting(s, "off", "--crypt-filename-encryption=off");
+	if (result != TOOL_DONE || s->count > 0 || s->encrypted_names <= shown)
+		return result;
+	tool_say("rclone cannot decrypt some names in %s; check the password of the crypt remote", s->root.name);
+	return TOOL_USAGE;
 }
 
 static int
@@ -168,6 +232,8 @@ guard_check(const char *root, const char *data_dir)
 	s.root.retries = true;
 	if (result == TOOL_DONE)
 		result = search_root(&s);
+	if (result == TOOL_DONE && s.count == 0 && s.root.rclone != NULL)
+		result = search_hidden_names(&s);
 	if (result != TOOL_DONE)
 		tool_say("%s has no log, and it is unknown whether %s has a backup; do not start the broker yet", data_dir, root);
 	else if (s.count > 0)

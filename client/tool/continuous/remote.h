@@ -12,6 +12,7 @@
 struct remote {
 	const char *name;	/* as the user wrote it */
 	const char *rclone;	/* its part REMOTE:PATH; NULL: a directory */
+	const char *flag;	/* a further one for rclone's listings, or NULL */
 	bool retries;		/* a failed listing; the writer does not, because it has its rounds */
 };
 

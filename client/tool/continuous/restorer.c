@@ -82,7 +82,7 @@ list_folders(struct restorer *r)
 		tool_say("%s is not a continuous backup; leave out --at, --checkpoint, --list and --positions", r->remote.name);
 	else
 		tool_say("%s holds no continuous backup; check the path%s", r->remote.name,
-		    r->remote.rclone != NULL ? ", and the password of an encrypted remote" : "");
+		    r->remote.rclone != NULL ? ", and the password and filename_encryption of an encrypted remote" : "");
 	return TOOL_USAGE;
 }
 
