@@ -292,7 +292,7 @@ def a_cut_download_is_no_damage(site: Site, fault: tuple[int, Cut]) -> None:
     fail_downloads(site, store_backup(site, records=LARGE)[fault[0]], fault[1])
     restore = site.launch_restore()
     expect_status(restore.finish(step_s=200), 4)
-    assert not restore.said(f"{DAMAGE}|--at"), "the restore reported damage"
+    assert not restore.said(DAMAGE), "the restore reported damage"
 
 
 @row(CRYPT, by_one_byte=-1, in_header=IN_HEADER, after_header=AFTER_HEADER, in_tag=AFTER_HEADER + 8, after_block=AFTER_BLOCK,
@@ -397,7 +397,21 @@ def a_restore_outlasts_an_outage(site: Site) -> None:
 
 @row(PLAIN)
 def a_restore_ends_after_ten_minutes_without_a_piece(site: Site) -> None:
-    expect_status(restore_into_outage(site).finish(limit_s=660, step_s=330), 4)
+    restore = restore_into_outage(site)
+    restore.run_until("the last attempt", lambda: restore.said("cannot download"), 660, 330)
+    expect_status(restore.finish(limit_s=30), 4)
+    assert not restore.said("--at"), "an outage is no reason to give up records"
+
+
+@row(PLAIN, busy=(2, BUSY), not_found=(2, NOT_FOUND), last=(3, DENIED))
+def a_piece_that_never_arrives_has_a_way_around_it(site: Site, case: tuple[int, Fault]) -> None:
+    index, fault = case
+    fail_downloads(site, store_backup(site, 4)[index], fault)
+    restore = site.launch_restore()
+    expect_status(restore.finish(limit_s=2000, step_s=330), 4)
+    times = restore.said(r"--at (\S+) is the latest time")
+    assert times, "the restore names no time"
+    site.expect_records(site.launch_restore("--at", times[0]), 10 * index)
 
 
 @row(PLAIN)

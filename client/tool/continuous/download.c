@@ -138,6 +138,17 @@ count_missing(const struct batch *b)
 	return missing;
 }
 
+/* Returns the first piece that has not arrived, or else the last. */
+static const struct label *
+find_missing(const struct batch *b)
+{
+	const struct label *piece = b->pieces;
+
+	while (piece < &b->pieces[b->count - 1] && has_arrived(b, piece))
+		piece++;
+	return piece;
+}
+
 static enum rclone_outcome
 copy_missing(const struct batch *b, const char *from, int transfers)
 {
@@ -155,10 +166,7 @@ copy_missing(const struct batch *b, const char *from, int transfers)
 	outcome = rclone_run((const char *[]){ "copy", "--transfers", count, "--files-from-raw=-", "--", from, to.text, NULL },
 	    names, NULL);
 	fclose(names);
-	for (size_t i = 0; outcome == RCLONE_GARBLED && i < b->count; i++)
-		if (!has_arrived(b, &b->pieces[i]))
-			return fetch_undecrypted(b, &b->pieces[i]);
-	return outcome;
+	return outcome == RCLONE_GARBLED && count_missing(b) > 0 ? fetch_undecrypted(b, find_missing(b)) : outcome;
 }
 
 /* An SFTP server often allows ten logins, and each refused one costs rclone four seconds. So the number begins below that. */
@@ -227,6 +235,8 @@ download_batch(struct download *d, const struct batch *b, const char *from)
 			stall = (struct stall){ .began_ns = clock_now_ns() };
 		} else if (!await_retry(d, &stall, outcome, from)) {
 			tool_say("cannot download pieces from %s to %s: %s", from, b->scratch->path, explain_failure(outcome));
+			if (outcome != RCLONE_NO_SPACE && outcome != RCLONE_NOT_RUN)
+				d->failed = *find_missing(b);
 			return TOOL_UNREACHABLE;
 		}
 	}

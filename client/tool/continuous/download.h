@@ -11,6 +11,7 @@
 struct download {
 	bool has_arrived;	/* any piece */
 	int transfers, ceiling;	/* how many at a time now, and at most; 0: not chosen yet */
+	struct label failed;	/* the first piece that the destination has not delivered; its number is 0 if there is none */
 };
 
 /*

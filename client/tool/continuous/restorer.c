@@ -86,9 +86,9 @@ list_folders(struct restorer *r)
 	return TOOL_USAGE;
 }
 
-/* Names the last point before the piece `number` of the plan's folder. Replaces the plan. */
+/* Finds the time of the last point before the piece `number` of the plan's folder, or -1. Replaces the plan. */
 static int
-report_fallback(struct restorer *r, int64_t number)
+find_fallback(struct restorer *r, int64_t number, int64_t *time_ms)
 {
 	struct points_wish earlier = { .at_ms = -1 };
 	int result;
@@ -99,12 +99,39 @@ report_fallback(struct restorer *r, int64_t number)
 		result = points_choose(&r->remote, &r->folders, &earlier, &r->plan);
 		number = r->plan.missing;
 	} while (result == TOOL_DONE && number > 0);
+	*time_ms = -1;
 	if (result == TOOL_DONE && r->plan.pieces.count > 0 && label_is_point(get_last_piece(r)))
-		tool_say("nothing was restored; for --at, the latest time that works is %s",
-		    label_format_time(get_last_piece(r)->time_ms).text);
+		*time_ms = get_last_piece(r)->time_ms;
+	return result;
+}
+
+static int
+report_fallback(struct restorer *r, int64_t number)
+{
+	int64_t time_ms;
+	int result = find_fallback(r, number, &time_ms);
+
+	if (time_ms != -1)
+		tool_say("nothing was restored; for --at, the latest time that works is %s", label_format_time(time_ms).text);
 	else if (result == TOOL_DONE)
 		tool_say("nothing was restored, and no earlier time works");
 	return TOOL_CORRUPTION;
+}
+
+/* In an outage the listing fails too, so no earlier time is offered. */
+static void
+report_failed_piece(struct restorer *r, const struct label *piece)
+{
+	int64_t time_ms;
+
+	tool_say("nothing was restored, because the piece %s/%s has not arrived; check the destination, and try again",
+	    label_format_group(&r->plan.folder, piece).text, label_format(piece).text);
+	tool_mute(true);
+	find_fallback(r, piece->number, &time_ms);
+	tool_mute(false);
+	if (time_ms != -1)
+		tool_say("if it never arrives, --at %s is the latest time that does not need it; later records are then lost",
+		    label_format_time(time_ms).text);
 }
 
 static int
@@ -150,6 +177,8 @@ fetch_batch(struct restorer *r, const struct label *pieces, size_t count)
 	if (result == TOOL_DONE)
 		result = download_pieces(&r->download, &r->remote, &r->plan.folder, pieces, count, &scratch, &r->batch);
 	folder_close(&scratch);
+	if (r->download.failed.number > 0)
+		report_failed_piece(r, &r->download.failed);
 	return result;
 }
 
