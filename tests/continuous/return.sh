@@ -166,6 +166,23 @@ checkpoint_creates_a_lost_directory() {
 	[[ $(stat -c %a var/job) == 750 && -d other ]]
 }
 
+checkpoint_names_the_consumers_that_it_leaves_out() {
+	local piece
+	back_up_a_consumer
+	rm -r var other
+	restores 1 5 --checkpoint other
+	[ "$(grep -o 'also has [^,]*' command.err)" = "also has $PWD/var/job" ]
+	piece=$(grep -oP -- '--at \K[^,]+' command.err)
+	exits 0 restore --at "$piece" --checkpoint var/job dest spare
+	diff -r saved var/job
+	restores 1 5 --checkpoint var/job/more --checkpoint other
+	said "also has $PWD/var/job/position,"
+	restores 1 5 --checkpoint var/job --checkpoint other
+	has_status 1 said 'also has'
+	restores 1 5 --checkpoint other --positions positions
+	has_status 1 said 'also has'
+}
+
 # changes_nothing STATUS PATTERN OPTION...
 changes_nothing() {
 	describe var >before
@@ -288,6 +305,7 @@ check the_guard_fails_if_it_cannot_list_one_destination
 check the_guard_takes_no_option_of_a_restore
 check checkpoint_puts_the_saved_files_back_and_keeps_the_others_aside
 check checkpoint_creates_a_lost_directory
+check checkpoint_names_the_consumers_that_it_leaves_out
 check checkpoint_refuses_a_running_consumer
 check checkpoint_refuses_a_directory_that_the_backup_lacks
 check checkpoint_refuses_a_reader_in_node_js_only_while_it_runs

@@ -165,3 +165,47 @@ placing_restore(const struct fileset *set, const char *directory)
 	folder_close(&top);
 	return result;
 }
+
+/* ---- the other consumers ---- */
+
+static bool
+is_within(const char *path, const char *directory)
+{
+	size_t length = strlen(directory);
+
+	return strncmp(path, directory, length) == 0 && (path[length] == '\0' || path[length] == '/');
+}
+
+/* Returns true if the path is in one of the directories, or above one. */
+static bool
+is_touched(const char *path, const char *const *directories, int count)
+{
+	char named[PATH_MAX];
+
+	for (int i = 0; i < count; i++)
+		if (positions_resolve(directories[i], named) == 0 && (is_within(path, named) || is_within(named, path)))
+			return true;
+	return false;
+}
+
+bool
+placing_report_others(const struct fileset *set, const char *const *directories, int count)
+{
+	bool has_others = false;
+	char text[PATH_MAX];
+
+	for (size_t i = 0; i < set->count; i++) {
+		const char *path = set->files[i].path;
+
+		if (path[0] != '/' || is_touched(path, directories, count))
+			continue;
+		snprintf(text, sizeof(text), "%.*s", (int)(strrchr(path, '/') - path), path);
+		if (fileset_find(set, text) != NULL && !is_touched(text, directories, count))
+			continue;	/* its parent has a line */
+		snprintf(text, sizeof(text), "%s", path);
+		tool_mask_controls(text);
+		tool_say("warning: the backup also has %s, which no --checkpoint names, so it was not restored", text);
+		has_others = true;
+	}
+	return has_others;
+}

@@ -14,4 +14,7 @@ int placing_check_saved(const struct fileset *set, const char *directory);
 /* Moves the surviving files into a new subdirectory, and writes and flushes the saved ones. May be repeated. */
 int placing_restore(const struct fileset *set, const char *directory);
 
+/* Names the saved files and trees that lie outside all these directories. Returns true if there are any. */
+bool placing_report_others(const struct fileset *set, const char *const *directories, int count);
+
 #endif

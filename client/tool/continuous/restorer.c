@@ -361,13 +361,19 @@ write_positions(const struct restorer *r)
 static void
 report_positions(const struct restorer *r)
 {
+	const struct options *options = r->options;
 	const struct fileset *files = &r->rebuild.files;
 	bool has_positions = files->count > 0 && files->files[0].path[0] == '/';
 
-	if (has_positions && r->options->positions == NULL && r->options->checkpoint_count == 0)
+	if (options->positions != NULL) {
+		if (!has_positions && r->rebuild.lacks == NULL)
+			tool_say("the backup has no consumers' positions; its writer needs --checkpoint DIR for each consumer");
+	} else if (has_positions && options->checkpoint_count == 0) {
 		tool_say("the backup also has consumers' positions, which only --positions DIR restores, or --checkpoint DIR");
-	if (!has_positions && r->options->positions != NULL && r->rebuild.lacks == NULL)
-		tool_say("the backup has no consumers' positions; its writer needs --checkpoint DIR for each consumer");
+	} else if (placing_report_others(files, options->checkpoints, options->checkpoint_count)) {
+		tool_say("before such a consumer starts, get its position: restore into a spare directory with --at %s, and with "
+		    "its --checkpoint or with --positions DIR", label_format(get_last_piece(r)).text);
+	}
 }
 
 /* A running writer sends a point each hour. */
