@@ -106,6 +106,17 @@ a_broker_starts_beside_a_retired_stage() {
 	stop_broker
 }
 
+a_restore_that_takes_over_kept_records_is_repeated() {
+	local call
+	prepare dest
+	for call in 'unlink backup.list' 'write position' 'rename u-0'; do
+		rm -rf new/*
+		exits 2 restore --checkpoint typo dest new/data
+		kill_at "$call"
+		repeats
+	done
+}
+
 a_failure_among_the_positions_is_repeated() {
 	prepare dest
 	has_status 1 at 'write position' false
@@ -199,6 +210,7 @@ for kind in single dest; do
 	check a_running_restore_is_refused_and_finishes $kind
 done
 check a_broker_starts_beside_a_retired_stage
+check a_restore_that_takes_over_kept_records_is_repeated
 check a_failure_among_the_positions_is_repeated
 check another_directory_for_positions_loses_nothing
 check a_users_directory_named_lock_is_kept

@@ -189,7 +189,36 @@ changes_nothing() {
 	restore "$1" "${@:3}"
 	said "$2"
 	describe var | diff before -
-	[[ ! -e restored || -z $(ls -A restored) ]]
+	[[ ! -e restored || $(ls -A restored) == @(|lock) ]]
+}
+
+# The pieces are emptied, so the records can only come from the first attempt.
+a_corrected_checkpoint_fetches_no_record_again() {
+	back_up_a_consumer
+	ln -s nowhere var/job/link
+	back_up --checkpoint var/job
+	back_up --checkpoint var/job
+	[ "$1" = whole ] || truncate -s -1 "$(last_piece)"
+	exits 0 restore --positions wanted.positions dest wanted
+	mv out wanted.out
+	restore 2 --checkpoint var/jo
+	pieces | xargs truncate -s 0
+	exits 2 restore --checkpoint var/jobs dest restored
+	rm -r var
+	exits 0 restore --checkpoint var/job --positions positions dest restored
+	said 'the writer noted: .*symbolic link'
+	diff wanted.out out
+	diff -r wanted restored
+	diff -r wanted.positions positions
+	diff -r "positions$PWD/var/job" var/job
+}
+
+the_records_of_a_refused_restore_serve_no_other_point() {
+	back_up_a_consumer
+	restore 2 --checkpoint var/jo
+	back_up
+	exits 0 restore dest restored
+	holds 1 10
 }
 
 checkpoint_refuses_a_running_consumer() {
@@ -308,6 +337,9 @@ check checkpoint_creates_a_lost_directory
 check checkpoint_names_the_consumers_that_it_leaves_out
 check checkpoint_refuses_a_running_consumer
 check checkpoint_refuses_a_directory_that_the_backup_lacks
+check a_corrected_checkpoint_fetches_no_record_again whole
+check a_corrected_checkpoint_fetches_no_record_again torn
+check the_records_of_a_refused_restore_serve_no_other_point
 check checkpoint_refuses_a_reader_in_node_js_only_while_it_runs
 check_if can_obey_modes 'file modes do not apply' checkpoint_refuses_a_socket_that_it_cannot_ask
 check_if can_give_away_a_link 'needs root' checkpoint_as_root_refuses_a_link_of_another_user

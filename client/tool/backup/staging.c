@@ -143,6 +143,8 @@ staging_open(struct staging *staging, const char *path)
 
 	staging_close(staging);
 	result = folder_open(&staging->data, NULL, path, O_CREAT);
+	if (result == TOOL_DONE && fstat(staging->data.fd, &staging->owner) == -1)
+		result = folder_fail(&staging->data, "read", "");
 	if (result == TOOL_DONE)
 		result = lock_data(&staging->data);
 	if (result != TOOL_DONE || !has_stage(&staging->data))
@@ -192,11 +194,8 @@ remove_leftovers(const struct staging *staging, const struct folder *positions)
 int
 staging_begin(struct staging *staging, const struct folder *positions)
 {
-	int result;
+	int result = staging->stage.fd == -1 ? create_stage(staging) : remove_leftovers(staging, positions);
 
-	if (fstat(staging->data.fd, &staging->owner) == -1)
-		return folder_fail(&staging->data, "read", "");
-	result = staging->stage.fd == -1 ? create_stage(staging) : remove_leftovers(staging, positions);
 	if (result == TOOL_DONE)
 		result = inventory_reset(&staging->stage);
 	return result == TOOL_DONE ? empty_stage(&staging->stage) : result;

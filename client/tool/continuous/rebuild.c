@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "client/shared/tool.h"
+#include "client/tool/backup/stored.h"
 #include "common/array.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/segment.h"
@@ -252,11 +253,11 @@ rebuild_apply(struct rebuild *r, struct pack_reader *reader, int dir_fd, const c
 
 /* ---- finishing ---- */
 
-/* Lists a file of r->directory and sets its owner. An index may be missing. */
+/* Lists a file of r->directory and sets its owner. An index may be missing. Only a segment's bytes count. */
 static int
-list_file(const struct rebuild *r, struct catalog_dir *dir, const char *name)
+list_file(const struct rebuild *r, struct catalog_dir *dir, const char *name, int64_t bytes)
 {
-	struct catalog_file file = { 0 };
+	struct catalog_file file = { .bytes = bytes };
 
 	if (faccessat(r->directory.fd, name, F_OK, 0) == -1 && errno == ENOENT)
 		return TOOL_DONE;
@@ -274,14 +275,15 @@ finish_log(const struct rebuild *r, const struct rebuild_log *log, struct catalo
 		return folder_fail(&r->directory, "write", MANIFEST_NAME);
 	dir->start = manifest->log_start;
 	dir->end = log->end;
-	result = list_file(r, dir, MANIFEST_NAME);
+	result = list_file(r, dir, MANIFEST_NAME, 0);
 	for (size_t i = 0; result == TOOL_DONE && i <= manifest->count; i++) {
 		char segment[SEGMENT_NAME_BYTES], index[SEGMENT_NAME_BYTES];
+		int64_t bytes = i < manifest->count ? manifest->sealed[i].bytes : log->bytes;
 
-		dir->copied_bytes += i < manifest->count ? manifest->sealed[i].bytes : log->bytes;
+		dir->copied_bytes += bytes;
 		segment_name(segment, manifest_base_at(manifest, i));
 		index_file_name(index, manifest_base_at(manifest, i));
-		result = list_file(r, dir, segment) == TOOL_DONE ? list_file(r, dir, index) : TOOL_INTERNAL;
+		result = list_file(r, dir, segment, bytes) == TOOL_DONE ? list_file(r, dir, index, 0) : TOOL_INTERNAL;
 	}
 	return result == TOOL_DONE ? staging_set_owner(r->staging, &r->directory, ".") : result;
 }
@@ -297,7 +299,7 @@ finish_own_file(const struct rebuild *r, const char *name, struct catalog_dir *d
 	fd = folder_create_file(&r->directory, name);
 	if (fd == -1 || file_close(fd, segment_write(fd, file->content, file->size, 0)) == -1)
 		return folder_fail(&r->directory, "write", name);
-	return list_file(r, dir, name);
+	return list_file(r, dir, name, 0);
 }
 
 /* Opens a log or "." as r->directory, and lists it. Returns NULL after an error. */
@@ -324,6 +326,78 @@ rebuild_finish(struct rebuild *r, struct catalog *catalog)
 		dir = enter_directory(r, r->logs[i].name, catalog);
 		result = dir == NULL ? TOOL_INTERNAL : finish_log(r, &r->logs[i], dir);
 	}
+	return result;
+}
+
+/* ---- keeping ---- */
+
+static void
+pack_lines(struct pack *pack, enum pack_kind kind, const char *lines)
+{
+	if (lines != NULL)
+		pack_put(pack, &(struct pack_entry){ kind, lines, strlen(lines), { 0 } });
+}
+
+/* The catalog comes last, so a stage that has it is durable. */
+int
+rebuild_keep(const struct rebuild *r, struct catalog *catalog, const char *piece)
+{
+	const struct folder *stage = &r->staging->stage;
+	struct pack pack = { .folder = stage, .temporary = "kept.tmp" };
+	struct fileset packed = { 0 };
+
+	fileset_pack_changes(&packed, &r->files, &pack);
+	fileset_clear(&packed);
+	pack_lines(&pack, PACK_LACKS, r->lacks);
+	pack_lines(&pack, PACK_NOTICES, r->notices);
+	if (pack_finish(&pack, piece) == -1)
+		return folder_fail(stage, "write", piece);
+	return stored_flush(stage, catalog, STORED_IN_DATA) == TOOL_DONE ? catalog_write(catalog, stage) : TOOL_INTERNAL;
+}
+
+bool
+rebuild_is_kept(const struct rebuild *r, const char *piece)
+{
+	int fd = r->staging->stage.fd;
+
+	return fd != -1 && faccessat(fd, CATALOG_NAME, F_OK, 0) == 0 && (piece == NULL || faccessat(fd, piece, F_OK, 0) == 0);
+}
+
+int
+rebuild_release(const struct rebuild *r)
+{
+	const struct folder *stage = &r->staging->stage;
+
+	return unlinkat(stage->fd, CATALOG_NAME, 0) == 0 ? folder_flush(stage, ".") : folder_fail(stage, "remove", CATALOG_NAME);
+}
+
+/* The data directory may have a new owner by now. */
+static int
+resume_directory(struct rebuild *r, struct catalog_dir *dir)
+{
+	int result;
+
+	folder_close(&r->directory);
+	result = folder_open(&r->directory, &r->staging->stage, dir->name, O_NOFOLLOW);
+	for (size_t i = 0; result == TOOL_DONE && i < dir->count; i++) {
+		dir->copied_bytes += dir->files[i].bytes;
+		result = staging_set_owner(r->staging, &r->directory, dir->files[i].name);
+	}
+	return result == TOOL_DONE && catalog_is_log(dir) ? staging_set_owner(r->staging, &r->directory, ".") : result;
+}
+
+int
+rebuild_resume(struct rebuild *r, struct pack_reader *reader, struct catalog *catalog, const char *piece)
+{
+	const struct folder *stage = &r->staging->stage;
+	int result = catalog_read(catalog, stage);
+
+	if (rebuild_release(r) != TOOL_DONE)
+		return TOOL_INTERNAL;
+	if (result == TOOL_DONE && rebuild_apply(r, reader, stage->fd, piece) == -1)
+		result = folder_fail(stage, "read", piece);
+	for (size_t i = 0; result == TOOL_DONE && i < catalog->count; i++)
+		result = resume_directory(r, &catalog->dirs[i]);
 	return result;
 }
 

@@ -30,6 +30,18 @@ int rebuild_apply(struct rebuild *rebuild, struct pack_reader *reader, int dir_f
 /* Writes the manifests and the broker's own files, and lists all files. Reports errors and returns an enum tool_exit. */
 int rebuild_finish(struct rebuild *rebuild, struct catalog *catalog);
 
+/*
+ * A finished stage can be kept for a later restore of the same last piece. It then has the catalog, and a pack with the name of
+ * that piece, which holds the set and the lines. Those that return int report errors and return an enum tool_exit.
+ */
+int rebuild_keep(const struct rebuild *rebuild, struct catalog *catalog, const char *piece);
+/* `piece` may be NULL for any. */
+bool rebuild_is_kept(const struct rebuild *rebuild, const char *piece);
+/* Takes the place of rebuild_apply and rebuild_finish. The stage then no longer counts as kept. */
+int rebuild_resume(struct rebuild *rebuild, struct pack_reader *reader, struct catalog *catalog, const char *piece);
+/* Must precede any other change of a kept stage. */
+int rebuild_release(const struct rebuild *rebuild);
+
 void rebuild_free(struct rebuild *rebuild);
 
 #endif

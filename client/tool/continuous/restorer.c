@@ -327,19 +327,46 @@ check_saved_positions(const struct restorer *r)
 	return result == TOOL_DONE ? check_consumers(r) : result;
 }
 
-/* A failure removes the stage, so that the user can try another time at once. */
+static int
+build_logs(struct restorer *r)
+{
+	const struct label_text last = label_format(get_last_piece(r));
+	int result = TOOL_DONE;
+
+	if (rebuild_is_kept(&r->rebuild, last.text))
+		return rebuild_resume(&r->rebuild, &r->reader, &r->catalog, last.text);
+	if (rebuild_is_kept(&r->rebuild, NULL))
+		result = rebuild_release(&r->rebuild) == TOOL_DONE ? staging_begin(&r->staging, NULL) : TOOL_INTERNAL;
+	if (result == TOOL_DONE)
+		result = apply_pieces(r);
+	return result == TOOL_DONE ? rebuild_finish(&r->rebuild, &r->catalog) : result;
+}
+
+/* Any piece may add a consumer, so a wrong --checkpoint shows only after the last one. */
+static void
+keep_records(struct restorer *r)
+{
+	const struct label_text last = label_format(get_last_piece(r));
+
+	if (rebuild_keep(&r->rebuild, &r->catalog, last.text) == TOOL_DONE)
+		tool_say("the records wait in %s, so the next restore of this point (--at %s) does not fetch them again",
+		    r->staging.stage.path, last.text);
+}
+
+/* A failure removes the stage unless it is kept, so that the user can try another time at once. */
 static int
 fill_stage(struct restorer *r)
 {
-	int result = skip_torn_piece(r);
+	int result = rebuild_is_kept(&r->rebuild, label_format(get_last_piece(r)).text) ? TOOL_DONE : skip_torn_piece(r);
 
 	if (result == TOOL_DONE)
-		result = apply_pieces(r);
-	if (result == TOOL_DONE)
-		result = rebuild_finish(&r->rebuild, &r->catalog);
-	if (result == TOOL_DONE)
+		result = build_logs(r);
+	if (result == TOOL_DONE) {
 		result = check_saved_positions(r);
-	if (result != TOOL_DONE)
+		if (result != TOOL_DONE)
+			keep_records(r);
+	}
+	if (result != TOOL_DONE && !rebuild_is_kept(&r->rebuild, NULL))
 		staging_cancel(&r->staging);
 	return result;
 }
@@ -424,7 +451,7 @@ restore_point(struct restorer *r)
 		result = staging_open(&r->staging, r->options->operands[1]);
 	if (result == TOOL_DONE && r->options->positions != NULL)
 		result = open_positions(r);
-	if (result == TOOL_DONE)
+	if (result == TOOL_DONE && !rebuild_is_kept(&r->rebuild, NULL))
 		result = staging_begin(&r->staging, r->positions.fd != -1 ? &r->positions : NULL);
 	if (result == TOOL_DONE)
 		result = fill_stage(r);
