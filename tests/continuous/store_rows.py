@@ -7,6 +7,7 @@ tests/faults/wallclock.so and tests/continuous/reports.so. PATTERN selects rows 
 
 import fnmatch
 import json
+import re
 import sys
 import time
 from collections.abc import Callable
@@ -26,6 +27,12 @@ DAMAGE = "torn|damaged|cannot decrypt"
 IN_HEADER, AFTER_HEADER, IN_BLOCK, AFTER_BLOCK = 20, 32, 1000, 32 + 65552
 ALWAYS, DAY_S = 1000, 86400
 LARGE = 1500  # records, for a piece of two blocks
+# These flags of rclone are the user's to set, so they get a value that works. "" needs a file or a server, and is left out.
+SETTINGS = {"config": "rclone.conf", "bind": "127.0.0.1", "bwlimit": "1G", "bwlimit-file": "1G", "tpslimit": "1000", "dscp": "LE",
+            "header": "X-Made-Up: 1", "header-download": "X-Made-Up: 2", "header-upload": "X-Made-Up: 3", "disable": "ListR",
+            "cache-dir": "cache", "temp-dir": ".", "max-buffer-memory": "1G", "max-connections": "8", "order-by": "size",
+            "cutoff-mode": "soft", "default-time": "2020-01-01", "metadata-set": "made-up=1", "metadata-mapper": "",
+            "ca-cert": "", "client-cert": "", "client-key": "", "client-pass": "", "http-proxy": "", "password-command": ""}
 ROWS: dict[str, Callable[[Site], None]] = {}
 Check = Callable[..., None]
 
@@ -482,6 +489,53 @@ def the_guard_fails_only_for_names_that_it_cannot_decrypt(site: Site) -> None:
 def the_guard_passes_a_first_start_that_has_only_its_own_path(site: Site, fault: Fault) -> None:
     site.store.choose_fault = lambda request: None if request.key.startswith(f"{TOP}mine") else fault
     expect_status(site.launch_guard("rclone:secret:mine").finish(), 0)
+
+
+# ---- variables ----
+
+
+@row(PLAIN)
+def rclone_keeps_the_form_of_its_log_under_systemd(site: Site) -> None:
+    """The restore counts the lines with ERROR, to end a download that keeps failing."""
+    fail_downloads(site, store_backup(site)[1], DENIED)
+    site.environment |= {"INVOCATION_ID": "0" * 32, "JOURNAL_STREAM": "1:1"}
+    restore = site.launch_restore()
+    expect_status(restore.finish(limit_s=60), 4)
+    assert restore.said("cannot download .*: rclone: ERROR : "), "the restore has not understood rclone's log"
+
+
+def make_variables(site: Site) -> dict[str, str]:
+    """Returns one for each flag of rclone and of the commands that the tool runs, except those of the backends."""
+    texts = [site.run("rclone", "help", "flags").partition("Backend")[0]]
+    texts += [site.run("rclone", command, "--help") for command in "version lsf copy copyto cat delete rmdir".split()]
+    flags = re.findall(r"^ +(?:-\w, )?--([\w-]+) ?(\S*)  +(.*)", "\n".join(texts), re.MULTILINE)
+    assert len(flags) > 150, "rclone's help has another form"
+    values = {name: choose_value(kind, text) for name, kind, text in flags} | SETTINGS
+    return {"RCLONE_" + name.upper().replace("-", "_"): value for name, value in values.items() if value}
+
+
+def choose_value(kind: str, text: str) -> str:
+    if not kind:
+        return "false" if "(default true)" in text else "true"
+    return {"int": "1", "count": "2", "float": "1", "duration": "1ms", "sizesuffix": "1B"}.get(kind.lower(), "sp")
+
+
+@row(BOTH)
+def no_variable_of_a_flag_changes_a_result(site: Site) -> None:
+    """If it fails, add the variable to hidden_variables in rclone.c. Add it to SETTINGS only if users need it."""
+    site.environment |= make_variables(site)
+    # A flag that asks for a download must reach only the mock.
+    site.environment |= dict.fromkeys(["HTTP_PROXY", "HTTPS_PROXY"], f"http://127.0.0.1:{site.store.port}")
+    before = set(site.home.iterdir())
+    writer = begin_second_folder(site)
+    assert list_problems(site) == []
+    first = list_folders(site)[0]
+    await_expiry(site, writer)
+    writer.kill()
+    assert first not in list_folders(site), "the expired folder is still there"
+    site.expect_exact_restore()
+    expect_status(site.launch_guard("" if site.encrypts else "rclone:server:bucket").finish(), 8)
+    assert not [path for path in set(site.home.iterdir()) - before if path.name.startswith("sp")], "rclone has written a file"
 
 
 def run_row(name: str) -> None:

@@ -25,13 +25,18 @@ static const char *const command[] = { "rclone", "--ask-password=false", "--retr
 	"--timeout=30s", "--s3-no-check-bucket", "--s3-no-head", "--sftp-disable-hashcheck", "--sftp-shell-type=none" };
 enum { COMMAND_WORDS = sizeof(command) / sizeof(command[0]), ARGUMENTS_MAX = 12, ERRORS_MAX = 8, WATCH_MS = 20, REMINDER_S = 30 };
 
-/* These variables would change what rclone prints, or which files it takes. Each name follows "RCLONE_". */
+/*
+ * These variables would change what rclone prints, which files it takes or writes, or its status. Each name follows "RCLONE_".
+ * tests/continuous/store_rows.py tries a variable for each of rclone's flags.
+ */
 static const char *const hidden_variables[] = {
 	"PROGRESS*", "STATS*", "LOG_*", "SYSLOG*", "USE_JSON_LOG", "VERBOSE", "QUIET", "DUMP*", "COLOR",
 	"ABSOLUTE", "CSV", "SEPARATOR", "DIR_SLASH", "DIRS_ONLY", "FILES_ONLY", "RECURSIVE", "HEAD", "TAIL", "OFFSET", "DISCARD",
 	"INCLUDE*", "EXCLUDE*", "FILTER*", "FILES_FROM*", "METADATA_??CLUDE*", "METADATA_FILTER*", "HASH_FILTER", "M??_AGE",
 	"M??_SIZE", "MAX_DEPTH", "MAX_DELETE*", "IGNORE_EXISTING", "IGNORE_SIZE", "COMPARE_DEST", "COPY_DEST", "NAME_TRANSFORM",
-	"DRY_RUN", "INTERACTIVE",
+	"DRY_RUN", "INTERACTIVE", "CHECK", "DEPS", "RC", "RC_*", "METRICS_*", "???PROFILE", "ERROR*", "MAX_TRANSFER",
+	"MAX_DURATION", "DELETE_*", "TRACK_RENAMES*", "BACKUP_DIR", "SUFFIX*", "IMMUTABLE", "UPDATE", "COMBINED", "DIFFER",
+	"MATCH", "MISSING_ON_*", "DEST_AFTER", "HASH", "TIME*FORMAT",
 };
 
 /* The first row that matches rclone's message applies. */
@@ -145,6 +150,9 @@ hide_variables(void)
 		if (!is_hidden(*variable))
 			*kept++ = *variable;
 	*kept = NULL;
+	/* systemd sets these, and rclone then logs in the journal's form. */
+	unsetenv("INVOCATION_ID");
+	unsetenv("JOURNAL_STREAM");
 }
 
 static void
