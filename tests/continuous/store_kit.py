@@ -125,6 +125,11 @@ class Program:
         began = self.site.clock.read()
         self.run_until("a good round", lambda: self.good_at > began, step_s=step_s)
 
+    def await_expiry(self, keep_s: int) -> None:
+        """It cannot wait for a nap, because the child that deletes stays until the next round."""
+        self.site.clock.advance(keep_s)
+        wait_for("the expiry", lambda: self.site.clock.advance(1) or self.said("the expired folder"))
+
     def finish(self, limit_s: int = 900, step_s: int = ROUND_S) -> int:
         self.run_until("the end", lambda: self.process.returncode is not None, limit_s, step_s)
         return self.process.returncode

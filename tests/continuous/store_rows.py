@@ -17,7 +17,6 @@ from functools import partial
 sys.dont_write_bytecode = True
 from store import BUSY, DENIED, NOT_FOUND, Cut, Fault, LostAnswer, Request  # noqa: E402
 from store_kit import OTHER_PASSWORD, TOP, Program, Site, expect_status, finish, list_children, open_site, passes  # noqa: E402
-from store_kit import wait_for  # noqa: E402
 from store_sftp import serve_sftp  # noqa: E402
 
 PLAIN, CRYPT, BOTH = ["plain"], ["crypt"], ["plain", "crypt"]
@@ -87,12 +86,6 @@ def begin_second_folder(site: Site) -> Program:
     writer.catch_up()
     site.send(writer, records=30)
     return writer
-
-
-def await_expiry(site: Site, writer: Program) -> None:
-    """The writer does not nap, because its child stays until the next round."""
-    site.clock.advance(7 * DAY_S)
-    wait_for("the expiry", lambda: site.clock.advance(1) or writer.said("the expired folder"))
 
 
 def list_problems(site: Site) -> list[str]:
@@ -258,7 +251,7 @@ def a_folder_is_not_deleted_by_a_404(site: Site) -> None:
     writer = begin_second_folder(site)
     first = list_folders(site)[0]
     fail_listings(site, first, NOT_FOUND, ALWAYS)
-    await_expiry(site, writer)
+    writer.await_expiry(7 * DAY_S)
     assert not writer.said("deleted the expired folder"), "the writer forgot a folder that still exists"
 
 
@@ -530,7 +523,7 @@ def no_variable_of_a_flag_changes_a_result(site: Site) -> None:
     writer = begin_second_folder(site)
     assert list_problems(site) == []
     first = list_folders(site)[0]
-    await_expiry(site, writer)
+    writer.await_expiry(7 * DAY_S)
     writer.kill()
     assert first not in list_folders(site), "the expired folder is still there"
     site.expect_exact_restore()
