@@ -213,6 +213,17 @@ a_corrected_checkpoint_fetches_no_record_again() {
 	diff -r "positions$PWD/var/job" var/job
 }
 
+# The argument damages the stage.
+damaged_records_of_a_refused_restore_are_fetched_again() {
+	back_up_a_consumer
+	restore 2 --checkpoint var/jo
+	(cd restored/lock && eval "$1")
+	exits 1 restore dest restored
+	said 'run this command again'
+	exits 0 restore dest restored
+	holds 1 5
+}
+
 the_records_of_a_refused_restore_serve_no_other_point() {
 	back_up_a_consumer
 	restore 2 --checkpoint var/jo
@@ -339,6 +350,9 @@ check checkpoint_refuses_a_running_consumer
 check checkpoint_refuses_a_directory_that_the_backup_lacks
 check a_corrected_checkpoint_fetches_no_record_again whole
 check a_corrected_checkpoint_fetches_no_record_again torn
+for damage in 'flip t-0/*.log 50' 'truncate -s 100 t-0/*.log' 'rm t-0/manifest' 'flip backup.list 30' 'flip ./*.point 30'; do
+	check damaged_records_of_a_refused_restore_are_fetched_again "$damage"
+done
 check the_records_of_a_refused_restore_serve_no_other_point
 check checkpoint_refuses_a_reader_in_node_js_only_while_it_runs
 check_if can_obey_modes 'file modes do not apply' checkpoint_refuses_a_socket_that_it_cannot_ask

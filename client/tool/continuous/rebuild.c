@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "client/shared/tool.h"
+#include "client/tool/backup/copy.h"
 #include "client/tool/backup/stored.h"
 #include "common/array.h"
 #include "worker/storage/index_file.h"
@@ -253,11 +254,11 @@ rebuild_apply(struct rebuild *r, struct pack_reader *reader, int dir_fd, const c
 
 /* ---- finishing ---- */
 
-/* Lists a file of r->directory and sets its owner. An index may be missing. Only a segment's bytes count. */
+/* Lists a file of r->directory and sets its owner. An index may be missing. */
 static int
-list_file(const struct rebuild *r, struct catalog_dir *dir, const char *name, int64_t bytes)
+list_file(const struct rebuild *r, struct catalog_dir *dir, const char *name)
 {
-	struct catalog_file file = { .bytes = bytes };
+	struct catalog_file file = { 0 };
 
 	if (faccessat(r->directory.fd, name, F_OK, 0) == -1 && errno == ENOENT)
 		return TOOL_DONE;
@@ -275,15 +276,14 @@ finish_log(const struct rebuild *r, const struct rebuild_log *log, struct catalo
 		return folder_fail(&r->directory, "write", MANIFEST_NAME);
 	dir->start = manifest->log_start;
 	dir->end = log->end;
-	result = list_file(r, dir, MANIFEST_NAME, 0);
+	result = list_file(r, dir, MANIFEST_NAME);
 	for (size_t i = 0; result == TOOL_DONE && i <= manifest->count; i++) {
 		char segment[SEGMENT_NAME_BYTES], index[SEGMENT_NAME_BYTES];
-		int64_t bytes = i < manifest->count ? manifest->sealed[i].bytes : log->bytes;
 
-		dir->copied_bytes += bytes;
+		dir->copied_bytes += i < manifest->count ? manifest->sealed[i].bytes : log->bytes;
 		segment_name(segment, manifest_base_at(manifest, i));
 		index_file_name(index, manifest_base_at(manifest, i));
-		result = list_file(r, dir, segment, bytes) == TOOL_DONE ? list_file(r, dir, index, 0) : TOOL_INTERNAL;
+		result = list_file(r, dir, segment) == TOOL_DONE ? list_file(r, dir, index) : TOOL_INTERNAL;
 	}
 	return result == TOOL_DONE ? staging_set_owner(r->staging, &r->directory, ".") : result;
 }
@@ -299,7 +299,7 @@ finish_own_file(const struct rebuild *r, const char *name, struct catalog_dir *d
 	fd = folder_create_file(&r->directory, name);
 	if (fd == -1 || file_close(fd, segment_write(fd, file->content, file->size, 0)) == -1)
 		return folder_fail(&r->directory, "write", name);
-	return list_file(r, dir, name, 0);
+	return list_file(r, dir, name);
 }
 
 /* Opens a log or "." as r->directory, and lists it. Returns NULL after an error. */
@@ -338,14 +338,46 @@ pack_lines(struct pack *pack, enum pack_kind kind, const char *lines)
 		pack_put(pack, &(struct pack_entry){ kind, lines, strlen(lines), { 0 } });
 }
 
+/* Notes the size and the sum of a file of r->directory. */
+static int
+sum_file(const struct rebuild *r, struct catalog_file *file)
+{
+	struct copy copy = { .folder = &r->directory, .name = file->name };
+	int result;
+
+	copy.fd = segment_open_regular(r->directory.fd, file->name, O_RDONLY);
+	if (copy.fd == -1)
+		return folder_fail(&r->directory, "open", file->name);
+	file->bytes = segment_file_bytes(copy.fd);
+	result = copy_read(&copy, file->bytes);
+	file->sum = copy.sum;
+	close(copy.fd);
+	return result;
+}
+
+static int
+sum_directory(struct rebuild *r, struct catalog_dir *dir)
+{
+	int result;
+
+	folder_close(&r->directory);
+	result = folder_open(&r->directory, &r->staging->stage, dir->name, O_NOFOLLOW);
+	for (size_t i = 0; result == TOOL_DONE && i < dir->count; i++)
+		result = sum_file(r, &dir->files[i]);
+	return result;
+}
+
 /* The catalog comes last, so a stage that has it is durable. */
 int
-rebuild_keep(const struct rebuild *r, struct catalog *catalog, const char *piece)
+rebuild_keep(struct rebuild *r, struct catalog *catalog, const char *piece)
 {
 	const struct folder *stage = &r->staging->stage;
 	struct pack pack = { .folder = stage, .temporary = "kept.tmp" };
 	struct fileset packed = { 0 };
 
+	for (size_t i = 0; i < catalog->count; i++)
+		if (sum_directory(r, &catalog->dirs[i]) != TOOL_DONE)
+			return TOOL_INTERNAL;
 	fileset_pack_changes(&packed, &r->files, &pack);
 	fileset_clear(&packed);
 	pack_lines(&pack, PACK_LACKS, r->lacks);
@@ -380,8 +412,13 @@ resume_directory(struct rebuild *r, struct catalog_dir *dir)
 	folder_close(&r->directory);
 	result = folder_open(&r->directory, &r->staging->stage, dir->name, O_NOFOLLOW);
 	for (size_t i = 0; result == TOOL_DONE && i < dir->count; i++) {
-		dir->copied_bytes += dir->files[i].bytes;
-		result = staging_set_owner(r->staging, &r->directory, dir->files[i].name);
+		const struct catalog_file *file = &dir->files[i];
+
+		if (segment_is_name(file->name))
+			dir->copied_bytes += file->bytes;
+		result = stored_read_file(&r->directory, file, NULL, NULL);
+		if (result == TOOL_DONE)
+			result = staging_set_owner(r->staging, &r->directory, file->name);
 	}
 	return result == TOOL_DONE && catalog_is_log(dir) ? staging_set_owner(r->staging, &r->directory, ".") : result;
 }
@@ -398,7 +435,10 @@ rebuild_resume(struct rebuild *r, struct pack_reader *reader, struct catalog *ca
 		result = folder_fail(stage, "read", piece);
 	for (size_t i = 0; result == TOOL_DONE && i < catalog->count; i++)
 		result = resume_directory(r, &catalog->dirs[i]);
-	return result;
+	if (result == TOOL_DONE)
+		return TOOL_DONE;
+	tool_say("cannot use the records that waited in %s; run this command again to fetch them anew", stage->path);
+	return TOOL_INTERNAL;
 }
 
 void

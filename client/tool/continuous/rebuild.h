@@ -34,10 +34,10 @@ int rebuild_finish(struct rebuild *rebuild, struct catalog *catalog);
  * A finished stage can be kept for a later restore of the same last piece. It then has the catalog, and a pack with the name of
  * that piece, which holds the set and the lines. Those that return int report errors and return an enum tool_exit.
  */
-int rebuild_keep(const struct rebuild *rebuild, struct catalog *catalog, const char *piece);
+int rebuild_keep(struct rebuild *rebuild, struct catalog *catalog, const char *piece);
 /* `piece` may be NULL for any. */
 bool rebuild_is_kept(const struct rebuild *rebuild, const char *piece);
-/* Takes the place of rebuild_apply and rebuild_finish. The stage then no longer counts as kept. */
+/* Takes the place of rebuild_apply and rebuild_finish, and checks the sum of each file. The stage then no longer counts as kept. */
 int rebuild_resume(struct rebuild *rebuild, struct pack_reader *reader, struct catalog *catalog, const char *piece);
 /* Must precede any other change of a kept stage. */
 int rebuild_release(const struct rebuild *rebuild);
