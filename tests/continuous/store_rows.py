@@ -484,6 +484,17 @@ def the_guard_passes_a_first_start_that_has_only_its_own_path(site: Site, fault:
     expect_status(site.launch_guard("rclone:secret:mine").finish(), 0)
 
 
+@row(CRYPT, first_start=0, hidden_backup=8)
+def the_guard_ignores_a_forbidden_directory_that_rclone_hides(site: Site, status: int) -> None:
+    site.dest += "mine"
+    if status != 0:
+        store_backup(site, 1)
+    site.store.put_object(f"{TOP}letters/bank", b"letter")
+    site.store.choose_fault = lambda request: DENIED if request.key.startswith(f"{TOP}letters") else None
+    set_crypt(site, filename_encryption="standard")
+    expect_status(site.launch_guard("rclone:secret:").finish(), status)
+
+
 # ---- variables ----
 
 

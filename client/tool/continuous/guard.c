@@ -96,6 +96,9 @@ inspect_directory(struct search *s, const char *name)
 	remote.name = path.text;
 	remote.rclone = s->root.rclone == NULL ? NULL : path.text;
 	result = remote_list_known(&remote, NULL, &folders);
+	/* Another setting also shows the directories of other users, in a shared bucket. */
+	if (result == TOOL_REFUSED && remote.flag != NULL && *name != '\0')
+		return TOOL_DONE;
 	if (result == TOOL_DONE && folders.count > 0)
 		result = points_find_newest(&remote, &folders, &time_ms, &any_ms);
 	if (result == TOOL_DONE && (folders.count > 0 || remote_is_single_copy(&remote)))
