@@ -224,6 +224,17 @@ damaged_records_of_a_refused_restore_are_fetched_again() {
 	holds 1 5
 }
 
+the_records_of_a_refused_restore_stay_late() {
+	start_broker
+	put 1 5
+	launch_writer --checkpoint missing
+	eventually compgen -G 'dest/*/*/*.late' >/dev/null
+	kill_writer
+	restore 2 --checkpoint missing
+	exits 7 restore dest restored
+	said 'late: .*missing'
+}
+
 the_records_of_a_refused_restore_serve_no_other_point() {
 	back_up_a_consumer
 	restore 2 --checkpoint var/jo
@@ -294,6 +305,14 @@ checkpoint_as_root_refuses_a_link_of_another_user() {
 	restores 1 5 --checkpoint var/job
 }
 
+the_records_of_a_refused_restore_get_the_new_owner_of_the_directory() {
+	back_up_a_consumer
+	restore 2 --checkpoint var/jo
+	chown 12345 restored
+	exits 0 restore dest restored
+	[ -z "$(find restored ! -uid 12345)" ]
+}
+
 checkpoint_leaves_out_a_neighbour_with_a_longer_name() {
 	mkdir -p var/job var/job2
 	touch var/job/mine var/job2/theirs
@@ -303,6 +322,7 @@ checkpoint_leaves_out_a_neighbour_with_a_longer_name() {
 	rm -r var
 	restores 1 5 --checkpoint var/job
 	[ "$(find var -mindepth 1)" = $'var/job\nvar/job/mine' ]
+	said "also has $PWD/var/job2,"
 }
 
 checkpoint_refuses_a_saved_file_and_a_place_in_the_data_directory() {
@@ -353,10 +373,12 @@ check a_corrected_checkpoint_fetches_no_record_again torn
 for damage in 'flip t-0/*.log 50' 'truncate -s 100 t-0/*.log' 'rm t-0/manifest' 'flip backup.list 30' 'flip ./*.point 30'; do
 	check damaged_records_of_a_refused_restore_are_fetched_again "$damage"
 done
+check the_records_of_a_refused_restore_stay_late
 check the_records_of_a_refused_restore_serve_no_other_point
 check checkpoint_refuses_a_reader_in_node_js_only_while_it_runs
 check_if can_obey_modes 'file modes do not apply' checkpoint_refuses_a_socket_that_it_cannot_ask
-check_if can_give_away_a_link 'needs root' checkpoint_as_root_refuses_a_link_of_another_user
+check_if can_give_away_a_link 'needs root' checkpoint_as_root_refuses_a_link_of_another_user \
+    the_records_of_a_refused_restore_get_the_new_owner_of_the_directory
 check checkpoint_leaves_out_a_neighbour_with_a_longer_name
 check checkpoint_refuses_a_saved_file_and_a_place_in_the_data_directory
 check checkpoint_passes_over_an_archive_of_the_earlier_files
