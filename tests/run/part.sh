@@ -496,6 +496,7 @@ part_packages() {
 part_vm() {
 	configure gcc gcc '-g1 -O2' && build gcc deb && build_previous_packages || return
 	run vm tests/vm/run.sh build/previous build/gcc/*_"$(dpkg-parsechangelog -S Version)"_*.deb
+	run vm-stop tests/vm/stop.sh build/previous build/gcc/logbroker_"$(dpkg-parsechangelog -S Version)"_*.deb
 	run vm-backup tests/vm/backup.sh build/gcc/logbroker_"$(dpkg-parsechangelog -S Version)"_*.deb
 }
 

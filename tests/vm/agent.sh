@@ -19,7 +19,7 @@ exec <>/dev/ttyS1 >&0 2>&0
 stty raw -echo 115200
 echo 'agent-status 0'
 while read -r command; do
-	[ "$command" != reboot ] || exec systemctl reboot
+	[[ ! $command =~ ^(reboot|poweroff)$ ]] || exec systemctl "$command"
 	(execute "$command") </dev/null
 	echo "agent-status $?"
 done

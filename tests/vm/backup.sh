@@ -27,6 +27,7 @@ check start_a_new_machine
 check guest the_backup_is_off_and_needs_a_destination
 check guest start_the_consumers_of_the_manual
 check guest a_planned_move_through_a_plain_directory_loses_nothing
+check guest a_move_after_a_crash_fails_and_can_be_repeated
 check guest call_off_the_move
 check guest the_setup_leads_to_an_encrypted_copy
 check guest the_drill_restores_records_and_positions first

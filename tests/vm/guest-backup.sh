@@ -26,7 +26,7 @@ install_with_the_far_servers() {
 		[Unit]
 		Wants=ssh.service
 		After=ssh.service
-		Before=logbroker.service
+		Before=logbroker.service logbroker-backup.service
 		[Service]
 		Type=notify
 		ExecStartPre=mount -o sync,X-mount.mkdir /dev/nvme0n2 /far
@@ -68,6 +68,7 @@ await_both_consumers() {
 
 start_the_consumers_of_the_manual() {
 	configure topics 'orders = 6'
+	configure topics 'forced = 1'
 	systemctl restart logbroker
 	print_operation send_mail >/opt/mailer.py
 	print_operation User=mailer >/etc/systemd/system/mailer@.service
@@ -80,7 +81,7 @@ start_the_consumers_of_the_manual() {
 	await_both_consumers
 }
 
-# With an hour between the rounds, only the last round can send the last records.
+# With an hour between the rounds, only the last round can send the last records. A producer runs until the broker stops.
 a_planned_move_through_a_plain_directory_loses_nothing() {
 	mount -t tmpfs -o X-mount.mkdir none /mnt/nas
 	type_backup_step 'install -d -m 750 -o logbroker-backup'
@@ -91,10 +92,32 @@ a_planned_move_through_a_plain_directory_loses_nothing() {
 	systemctl enable --now logbroker-backup
 	await prints '\.point' find /mnt/nas
 	produce_for_both last
+	start_the_producer
+	the_move_succeeds
+}
+
+the_move_succeeds() {
 	expect Result=success type_backup_step 'show -p Result'
+	rm -rf moved
 	mkdir moved
 	logbroker restore --positions moved/positions /mnt/nas/logbroker/first moved/data
+	has_the_ledger moved/data
 	has_the_live_data moved
+}
+
+start_both_for_another_move() {
+	type_backup_step 'systemctl start logbroker logbroker-backup'
+	await_the_first_round
+	start_the_producer
+}
+
+a_move_after_a_crash_fails_and_can_be_repeated() {
+	start_both_for_another_move
+	systemctl kill -s KILL logbroker
+	systemctl stop logbroker
+	expect Result=exit-code type_backup_step 'show -p Result'
+	start_both_for_another_move
+	the_move_succeeds
 }
 
 call_off_the_move() {
@@ -169,8 +192,7 @@ an_upgrade_restarts_the_backup() {
 }
 
 the_shutdown_has_let_the_last_round_finish() {
-	journalctl -b -1 -o cat -u logbroker -u logbroker-backup | grep -E '^(Stopping logbroker|logbroker-backup)\.service' >stops
-	expect '^logbroker-backup.service: Deactivated successfully.*Stopping' sh -c 'grep -v Consumed stops | tail -n 2'
+	expect 'when the broker stopped.*Deactivated successfully' journalctl -b -1 -o cat -n 6 -u logbroker-backup
 	await_a_round
 }
 

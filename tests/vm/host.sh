@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What run.sh and backup.sh share. They set $here.
+# What run.sh, backup.sh and stop.sh share. They set $here.
 
 # shellcheck source=tests/vm/machine.sh
 . "${here:?}/machine.sh"

@@ -63,6 +63,11 @@ machine_reboot() {
 	machine_await
 }
 
+machine_poweroff() {
+	echo poweroff >&3
+	timeout 900 tail --pid "$qemu" -f /dev/null && machine_kill
+}
+
 # guest COMMAND...: runs a program, or a function of guest-*.sh, in the guest.
 guest() {
 	echo "${*@Q}" >&3
