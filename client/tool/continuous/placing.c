@@ -84,8 +84,8 @@ placing_check_saved(const struct fileset *set, const char *directory)
 
 	if (find_saved(set, directory) != NULL)
 		return TOOL_DONE;
-	tool_say("--checkpoint %s: this point has no copy of that directory (its first is %s), so nothing was restored; give the "
-	    "path that the writer had, or leave the option out", directory, other);
+	tool_say("--checkpoint %s: this point has no copy of that directory, so nothing was restored; its first saved directory "
+	    "is %s. Give the path that the backup was given, or use --positions DIR", directory, other);
 	return TOOL_USAGE;
 }
 
@@ -204,7 +204,7 @@ placing_report_others(const struct fileset *set, const char *const *directories,
 			continue;	/* its parent has a line */
 		snprintf(text, sizeof(text), "%s", path);
 		tool_mask_controls(text);
-		tool_say("warning: the backup also has %s, which no --checkpoint names, so it was not restored", text);
+		tool_say("warning: the backup also has %s, which no --checkpoint names, so this run has not restored it", text);
 		has_others = true;
 	}
 	return has_others;
