@@ -175,7 +175,7 @@ the_backup_outlasts_a_stop_of_the_broker() {
 	local pid
 	pid=$(property MainPID logbroker-backup)
 	systemctl stop logbroker
-	await prints 'broker is unavailable' journalctl "_PID=$pid"
+	await prints 'the broker stopped at' journalctl "_PID=$pid"
 	systemctl start logbroker
 	produce_for_both restart
 	await_a_round
