@@ -25,7 +25,7 @@ enum { PATIENCE_MS = 60000, WEEK_MS = 7 * STATE_DAY_MS, DAMAGE_PAUSE_ROUNDS = 60
 enum { QUIET_MS = 30000 };
 /* The writer looks for a new broker this often, and for the end of its start or stop. */
 enum { LOOK_MS = 1000, NAP_MS = 50 };
-/* After --timeout, the last upload and the audit get this long. With the default, that fits the 90 s of the unit. */
+/* After --timeout, the last upload and the audit get this long. With the default, that fits the 120 s of the unit. */
 enum { STOP_GRACE_MS = 50000 };
 
 /* Times are those of state_now_ms. */
