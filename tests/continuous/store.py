@@ -71,7 +71,8 @@ def make_etag(body: bytes) -> str:
 class Store:
     """A test may change the attributes at any time. `choose_fault` sees each request first, and may change the store too."""
 
-    def __init__(self, read_clock: Callable[[], float]) -> None:
+    def __init__(self, read_clock: Callable[[], float], host: str = "127.0.0.1") -> None:
+        self.host = host
         self.read_clock = read_clock
         self.objects: dict[str, Object] = {}
         self.requests: list[Request] = []
@@ -80,7 +81,7 @@ class Store:
         # This socket never listens. It keeps the port while the store is away.
         self.holder = socket.socket()
         self.holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self.holder.bind(("127.0.0.1", 0))
+        self.holder.bind((host, 0))
         self.port = self.holder.getsockname()[1]
         self.listener: socket.socket | None = None
         self.come_back()
@@ -114,7 +115,7 @@ class Store:
     def come_back(self) -> None:
         with self.lock:
             if not self.listener:
-                self.listener = socket.create_server(("127.0.0.1", self.port), backlog=128)
+                self.listener = socket.create_server((self.host, self.port), backlog=128)
                 threading.Thread(target=self.accept_clients, args=[self.listener], daemon=True).start()
 
     def close(self) -> None:
