@@ -1,10 +1,5 @@
-# A broker with its continuous backup, for Kubernetes 1.29 or later; see logbroker-containers(7).
-# Set the three images, the topics and the sizes. Write an rclone.conf with the remote "vault", as in logbroker-backup(7). Then:
-#
-#   kubectl create secret generic logbroker-backup --from-file=rclone.conf
-#   kubectl apply -f logbroker.yaml
-#
-# Keep a copy of rclone.conf outside the cluster. Without it, the backup cannot be read.
+# A broker with its continuous backup, for Kubernetes 1.29 or later. Set the three images, the topics and the sizes.
+# logbroker-containers(7) has the steps, also for a later change of broker.ini.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -21,9 +16,10 @@ data:
 
     [gateway]
     listen = 0.0.0.0:9094
-    check_host = always
-    ; Add each name that HTTP clients use, such as logbroker.shop.svc from another namespace.
-    allow_host = logbroker
+
+    ; Without a limit, the volume fills. This one removes the oldest records of each partition.
+    ;[log]
+    ;retention_bytes = 1GB
 
     [topics]
     events = 1
@@ -58,8 +54,8 @@ spec:
       labels: {app: logbroker}
       annotations: {kubectl.kubernetes.io/default-container: broker}
     spec:
-      # Up to 90 seconds for the backup's last round, and the rest for the broker.
-      terminationGracePeriodSeconds: 120
+      # The broker's stop and the backup's last round share this time. A hanging bucket keeps the broker down for all of it.
+      terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
@@ -69,10 +65,11 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       initContainers:
-        # Refuses an empty volume if the vault holds a backup, or cannot be reached. restore.yaml has the way back.
+        # Refuses an empty volume if the vault holds a backup, or cannot be reached.
         - name: guard
           image: registry.example.com/logbroker-backup:TAG
           command: [logbroker, restore, --guard, "rclone:vault:", /var/lib/logbroker]
+          terminationMessagePolicy: FallbackToLogsOnError
           env:
             - {name: RCLONE_CONFIG, value: /keys/rclone.conf}
           volumeMounts:
@@ -84,32 +81,10 @@ spec:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
-        # With this restartPolicy, the broker keeps running. It stops after the backup, whose last round needs it.
-        - name: broker
-          restartPolicy: Always
-          image: registry.example.com/logbroker:TAG
-          # Never probe /healthz: one closed partition would take all topics down. A recovery may take 30 minutes here.
-          startupProbe:
-            httpGet: {path: /readyz, port: 9093}
-            periodSeconds: 2
-            failureThreshold: 900
-          readinessProbe:
-            httpGet: {path: /readyz, port: 9093}
-            timeoutSeconds: 5
-          livenessProbe:
-            httpGet: {path: /readyz, port: 9093}
-            timeoutSeconds: 5
-            failureThreshold: 6
-          volumeMounts:
-            - {name: data, mountPath: /var/lib/logbroker}
-            - {name: config, mountPath: /etc/logbroker, readOnly: true}
-          resources:
-            requests: {cpu: 100m}
-            limits: {memory: 512Mi}
-          securityContext: *restricted
-      containers:
+        # This sidecar stops after the broker, so its last round has every acknowledged record. It needs an image after 1.12.0.
         # A container that exits or fails a probe makes the pod unready. So this one has no probe, and repeats a failed start.
         - name: backup
+          restartPolicy: Always
           image: registry.example.com/logbroker-backup:TAG
           command:
             - sh
@@ -137,6 +112,28 @@ spec:
             requests: {cpu: 100m}
             limits: {memory: 256Mi}
           securityContext: *restricted
+      containers:
+        - name: broker
+          image: registry.example.com/logbroker:TAG
+          # Never probe /healthz: one closed partition would take all topics down. A recovery may take 30 minutes here.
+          startupProbe:
+            httpGet: {path: /readyz, port: 9093}
+            periodSeconds: 2
+            failureThreshold: 900
+          readinessProbe:
+            httpGet: {path: /readyz, port: 9093}
+            timeoutSeconds: 5
+          livenessProbe:
+            httpGet: {path: /readyz, port: 9093}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/logbroker}
+            - {name: config, mountPath: /etc/logbroker, readOnly: true}
+          resources:
+            requests: {cpu: 100m}
+            limits: {memory: 512Mi}
+          securityContext: *restricted
       volumes:
         - name: config
           configMap: {name: logbroker}
@@ -144,6 +141,7 @@ spec:
         - name: keys
           secret: {secretName: logbroker-backup, optional: true}
   volumeClaimTemplates:
+    # Kubernetes refuses a later change of these sizes. Enlarge the claim itself.
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]

@@ -1,16 +1,5 @@
-# Restores a backup into the empty volume that the guard of logbroker.yaml has refused; see logbroker-containers(7).
-# Set the image. The guard's log names the backup to restore, here "first":
-#
-#   kubectl logs logbroker-0 -c guard
-#   kubectl scale statefulset logbroker --replicas=0
-#   kubectl wait --for=delete --timeout=3m pod/logbroker-0
-#   sed s/NAME/first/ restore.yaml | kubectl create -f -
-#   kubectl get --watch job logbroker-restore     # until it is complete, or has failed
-#   kubectl logs job/logbroker-restore            # keep the positions, for "logbroker seek --at-most"
-#   kubectl delete job logbroker-restore
-#
-# If it has failed, see "If the restore fails" in logbroker-backup(7). Otherwise give the backup a new name in logbroker.yaml,
-# and apply that file, which also scales to 1. Keep the producers stopped until the consumers have had that seek.
+# Restores a backup into the empty volume that the guard of logbroker.yaml has refused. Set the image.
+# logbroker-containers(7) has the steps.
 apiVersion: batch/v1
 kind: Job
 metadata:
