@@ -7,7 +7,7 @@ dist_zshcompletion_DATA = etc/completion/zsh/_logbroker
 EXTRA_DIST += etc/Containerfile .dockerignore
 # Each file by name, so that the keys in .env and the local backup stay out of the archive.
 EXTRA_DIST += etc/compose/compose.yaml etc/compose/conf/broker.ini etc/compose/example.env etc/compose/steps.sh
-EXTRA_DIST += etc/kubernetes/logbroker.yaml etc/kubernetes/restore.yaml
+EXTRA_DIST += etc/kubernetes/logbroker.yaml etc/kubernetes/restore.yaml etc/kubernetes/tools.yaml
 
 # README's picture. To regenerate it: ./runtests page && cp build/gcc/screenshots/live-page.png etc
 EXTRA_DIST += etc/live-page.png
