@@ -1,31 +1,28 @@
 #!/bin/bash
-# kube.sh DIRECTORY: tests etc/kubernetes with the engine that serves in DIRECTORY, and its images logbroker and logbroker-backup.
-# There is no cluster: kube_pod.py derives the pods, and this script probes and stops them as Kubernetes documents it.
-# Each test builds on the previous ones, so the first failure ends the run.
+# kube.sh DIRECTORY [GROUP...]: runs etc/kubernetes in a cluster, with the commands of logbroker-containers(7).
+# Start it with "cluster.sh run", after kube_prepare.sh.
+#
+# A group is a function group_NAME. It has its own namespace, bucket and producer, and keeps its files in DIRECTORY/work/NAME.
+# Each of its tests builds on the previous ones, so the first failure ends the group.
 #
 # shellcheck disable=SC2317 # the tests are called by name
-set -uo pipefail
+set -u -o pipefail
+top=$(realpath "$(dirname "$0")/../..")
 directory=$(realpath "$1")
-cd "$(dirname "$0")/../.." || exit
-work=$directory/kube
-validator=build/kubernetes-validate-1.37.0
-pod=logbroker-0
+node=10.0.0.1
 checks=0
-
-engine() {
-	tests/container/engine.sh "$directory" run "$@"
-}
-
-podman() {
-	engine podman "$@"
-}
 
 check() {
 	checks=$((checks + 1))
-	echo "== $SECONDS s: $1"
-	"$1" && return
-	podman pod logs --names $pod
-	echo "$0:${BASH_LINENO[0]}:F:kube:$1:0: see above; the ledger and the derived files are in $work"
+	echo "== $SECONDS s: $*"
+	(set -eE; trap 'echo "error: line $LINENO: $BASH_COMMAND" >&2' ERR; "$@")
+	# shellcheck disable=SC2181 # a condition would turn off set -e
+	[ $? != 0 ] || return 0
+	cat said
+	kubectl get pods,pvc
+	kubectl events --types Warning
+	kubectl logs logbroker-0 --all-containers --prefix --ignore-errors --tail 15 | cut -c-300
+	echo "$0:${BASH_LINENO[0]}:F:$group:$1:0: see above"
 	echo "$((100 - 100 / checks))%: Checks: $checks, Failures: 1, Errors: 0"
 	exit 1
 }
@@ -33,203 +30,257 @@ check() {
 await() {
 	local deadline=$((SECONDS + 180))
 	until "$@"; do
-		[ $SECONDS -lt $deadline ] || { echo "error: '$*' keeps failing"; return 1; }
+		[ $SECONDS -lt $deadline ] || { echo "error: timeout of: $*"; return 1; }
 		sleep 1
 	done
 }
 
-# has_state CONTAINER 'STATE EXIT_STATUS'
-has_state() {
-	local state
-	state=$(podman inspect -f '{{.State.Status}} {{.State.ExitCode}}' "$1")
-	[ "$state" = "$2" ] || { echo "error: $1 is '$state'; expected '$2'"; return 1; }
+fails() {
+	! "$@"
 }
 
-# has_logged CONTAINER PATTERN
-has_logged() {
-	podman logs "$1" 2>&1 | grep -E "$2"
+kubectl() {
+	timeout --foreground 5m kubectl -n "$namespace" "$@"
 }
 
-# derive VERB [FILE]
-derive() {
-	PYTHONPATH=$validator tests/container/kube_pod.py "$1" <"${2:-$work/logbroker.yaml}"
+# display TEXT: prints the commands of the page's display that has this text.
+display() {
+	PYTHONPATH=$top/tests/examples python3 -B -c 'import sys, manual
+print(manual.Commands("logbroker-containers.7", sys.argv[1]).text())' "$1"
 }
 
-# play FILE: starts its pod. podman makes a volume of each ConfigMap, and would reuse it.
-play() {
-	derive pod "$1" >"$work/pod.yaml" && podman volume rm -f logbroker logbroker-backup >/dev/null &&
-	    podman kube play -q --network kube --configmap "$work/keys.yaml" "$work/pod.yaml" >/dev/null
+# follow TEXT [SED_SCRIPT]: runs the commands of that display, and keeps their output for said.
+follow() {
+	local commands
+	commands=$(display "$1")
+	eval "$(sed "${2:-}" <<<"$commands")" &>said </dev/null
+	cat said
 }
 
-# As with fsGroup on a new ext4 volume, root owns the directory, and only the group lets the pod write.
-new_volume() {
-	local path
-	podman volume rm -f "$1" >/dev/null && podman volume create -o o=uid=0,gid=9092 -o nocopy "$1" >/dev/null &&
-	    path=$(podman volume inspect -f '{{.Mountpoint}}' "$1") && install -d -m 2775 -g 9092 "$path" "$path/lost+found"
+said() {
+	grep -E -- "$1" said
 }
 
-start_store() {
-	podman run -d --name kube-store --network kube --tmpfs /tmp -v kube-store:/backup logbroker-backup \
-	    rclone serve webdav --addr :8080 /backup >/dev/null && await has_logged kube-store 'started on'
+# logged CONTAINER PATTERN
+logged() {
+	kubectl logs logbroker-0 -c "$1" 2>/dev/null | grep -E -- "$2"
 }
 
-stop_store() {
-	podman rm -f -v -t 0 kube-store >/dev/null
+# inspect CONTAINER FIELD: prints a part of its status.
+inspect() {
+	kubectl get pod logbroker-0 -o "jsonpath={.status['initContainerStatuses','containerStatuses'][?(@.name=='$1')].$2}"
 }
 
-# request PORT/PATH [OPTION...]
-request() {
-	local address
-	address=$(podman inspect -f '{{.NetworkSettings.Networks.kube.IPAddress}}' $pod-broker) &&
-	    engine curl -fsS -m 30 --noproxy '*' "${@:2}" "$address:$1"
+in_broker() {
+	kubectl exec -i logbroker-0 -c broker -- "$@"
 }
 
-# Kubernetes calls a pod ready while all its containers run and pass their probes.
+in_tools() {
+	kubectl exec logbroker-tools -- "$@"
+}
+
+# set_store away|back: the cluster's own firewall refuses the connections, so the bucket keeps its objects.
+set_store() {
+	local -A actions=([away]=-A [back]=-D)
+	iptables -w "${actions[$1]}" INPUT -p tcp --dport "$(<port)" -j REJECT --reject-with tcp-reset
+}
+
+make_namespace() {
+	kubectl create namespace "$namespace"
+	kubectl label namespace "$namespace" pod-security.kubernetes.io/enforce=restricted
+	await kubectl get serviceaccount default
+}
+
+# take_files [RELEASE]
+take_files() {
+	if [ $# = 0 ]; then
+		cp "$top"/etc/kubernetes/*.yaml .
+	else
+		git -C "$top" archive "$(awk -v name="$1" '$1 == name { print $2 }' "$top/tests/releases"):etc/kubernetes" | tar -x
+	fi
+}
+
+# locate CLAIM: prints the directory of its volume.
+locate() {
+	kubectl get pvc "$1" -o 'jsonpath=/run/disks/{.spec.volumeName}'
+}
+
+has_sent() {
+	[ "$(wc -l <ledger)" -ge "$1" ]
+}
+
 is_ready() {
-	local probe probes
-	probes=$(derive probes) && [ -n "$probes" ] || return
-	for probe in $probes; do
-		request "$probe" -o /dev/null || return
-	done
-	has_state $pod-broker 'running 0' && has_state $pod-backup 'running 0'
+	[ "$(kubectl get pod logbroker-0 -o "jsonpath={.status.conditions[?(@.type=='Ready')].status}")" = True ]
 }
 
-remove_pods() {
-	podman pod rm -f -i -t 0 $pod logbroker-restore >/dev/null
+serves() {
+	await is_ready
+	await has_sent $(($(wc -l <ledger) + 50))
 }
 
-start_pod() {
-	remove_pods && play "$work/logbroker.yaml" && await has_logged $pod-broker '^ready: | error ' && is_ready
+# Writes the acknowledged records that the broker lacks at their offsets to the file "lost".
+compare_ledger() {
+	serves
+	head -n "$(wc -l <ledger)" ledger | grep -vxFf written-off >acknowledged
+	in_broker logbroker consume events >stored </dev/null
+	awk 'FILENAME == "stored" { stored[FNR - 1] = $0; next } stored[$1] != $2' stored acknowledged >lost
+	echo "$(wc -l <lost) of $(wc -l <acknowledged) acknowledged records are lost"
 }
 
-stop_pod() {
-	local container grace
-	while read -r container grace; do
-		podman stop -t "$grace" "$pod-$container" >/dev/null || return
-	done < <(derive stops)
-	has_state $pod-broker 'exited 0'
-}
-
-# Appends 1,000 records through the Service's name, and notes them in the ledger once they are acknowledged.
-produce() {
-	local count
-	count=$(wc -l <"$work/ledger")
-	seq -f 'record %.0f' $((count + 1)) $((count + 1000)) >"$work/batch"
-	request 9094/topics/events -H 'Host: logbroker:9094' -H 'Content-Type: text/plain' --data-binary "@$work/batch" &&
-	    cat "$work/batch" >>"$work/ledger"
-}
-
-matches_ledger() {
-	podman exec $pod-broker logbroker consume events | cmp - "$work/ledger" && wc -l <"$work/ledger"
+ledger_holds() {
+	compare_ledger
+	[ ! -s lost ]
 }
 
 is_backed_up() {
-	podman exec $pod-broker logbroker status | grep -E '^backup +[0-9]+s old'
+	logged backup 'up to date' && in_broker logbroker status </dev/null | grep -E '^backup +[0-9]+s old'
+}
+
+all_is_well() {
+	ledger_holds
+	await is_backed_up
+}
+
+# stop_pod [STATUS]: the broker must exit with 0, and the backup with this status. A finalizer keeps the pod for that look.
+stop_pod() {
+	kubectl patch pod logbroker-0 -p '{"metadata": {"finalizers": ["example.com/test"]}}'
+	kubectl scale statefulset logbroker --replicas=0
+	await has_ended
+	[ "$(inspect broker state.terminated.exitCode)" = 0 ]
+	[[ $# = 0 || $(inspect backup state.terminated.exitCode) = "$1" ]]
+	kubectl patch pod logbroker-0 --type merge -p '{"metadata": {"finalizers": null}}'
+	kubectl wait --for=delete --timeout=1m pod/logbroker-0
+}
+
+has_ended() {
+	[[ $(kubectl get pod logbroker-0 -o 'jsonpath={.status.phase}') =~ Succeeded|Failed ]]
+}
+
+start_pod() {
+	kubectl scale statefulset logbroker --replicas=1
+	await kubectl get pod logbroker-0
+}
+
+roll_out() {
+	kubectl rollout restart statefulset logbroker
+	await_rollout
+}
+
+await_rollout() {
+	kubectl rollout status --timeout=4m statefulset logbroker
+	serves
+}
+
+# lose VOLUME...
+lose() {
+	stop_pod 0
+	kubectl delete pvc "${@/%/-logbroker-0}"
+	start_pod
+}
+
+guard_has_exited() {
+	[[ " $(inspect guard state.terminated.exitCode) $(inspect guard lastState.terminated.exitCode) " = *" $1 "* ]]
+}
+
+# guard_refuses STATUS PATTERN
+guard_refuses() {
+	await guard_has_exited "$1"
+	await logged guard "$2"
+	[ "$(inspect broker state.waiting.reason)" = PodInitializing ]
 }
 
 # run_job NAME STATUS
 run_job() {
-	sed "s/NAME/$1/" etc/kubernetes/restore.yaml >"$work/restore.yaml" &&
-	    remove_pods && play "$work/restore.yaml" &&
-	    podman wait logbroker-restore-restore >/dev/null &&
-	    podman logs logbroker-restore-restore && has_state logbroker-restore-restore "exited $2"
+	follow restore.yaml "s/first/$1/"
+	said "Exit Code: +$2\$"
 }
 
-name_backup() {
-	sed "/name: BACKUP_NAME/s/first/$1/" etc/kubernetes/logbroker.yaml >"$work/logbroker.yaml"
+# go_back NAME NEW_NAME
+go_back() {
+	guard_refuses 8 "restore '$1'"
+	run_job "$1" 0
+	follow BACKUP_NAME, "s/second/$2/; s/first/$1/"
 }
 
-# guard_refuses STATUS
-guard_refuses() {
-	remove_pods && ! play "$work/logbroker.yaml" && podman logs $pod-guard && has_state $pod-guard "exited $1" &&
-	    has_state $pod-broker 'created 0'
+# The manifest still has the name "first".
+delete_namespace_and_go_back() {
+	serves
+	kubectl delete namespace "$namespace"
+	make_namespace
+	follow 'create secret' '/rollout status/d'
+	go_back first second
 }
-
-remove_all() {
-	remove_pods
-	podman rm -f -v -i -t 0 kube-store
-	podman volume rm -f {data,state}-$pod kube-store logbroker logbroker-backup
-	podman network rm -f kube
-} >/dev/null
 
 # The validator only warns of an unknown kind, so any output fails.
 the_manifests_are_valid_for_the_oldest_and_the_newest_version() {
-	[ -x $validator/bin/kubernetes-validate ] ||
-	    python3 -m pip install -q --disable-pip-version-check --target $validator \
-	    "kubernetes-validate==${validator##*-}" || return
-	PYTHONPATH=$validator $validator/bin/kubernetes-validate --strict --quiet -k 1.29 -k 1.37 etc/kubernetes/*.yaml |
+	PYTHONPATH=$directory/validator "$directory/validator/bin/kubernetes-validate" --strict --quiet -k 1.29 -k 1.37 ./*.yaml |
 	    diff /dev/null -
 }
 
+the_namespace_refuses_an_unrestricted_pod() {
+	fails kubectl run --dry-run=server --image none plain 2>said
+	said 'violates PodSecurity "restricted'
+}
+
 the_pod_starts_on_new_volumes() {
-	local password
-	password=$(podman run --rm --network none logbroker-backup rclone obscure secret) || return
-	cat >"$work/keys.yaml" <<-END
-		apiVersion: v1
-		kind: ConfigMap
-		metadata: {name: logbroker-backup}
-		data:
-		  rclone.conf: |
-		    [store]
-		    type = webdav
-		    url = http://kube-store:8080
-		    [vault]
-		    type = crypt
-		    remote = store:
-		    filename_encryption = off
-		    password = $password
-	END
-	podman network create kube && start_store && new_volume data-$pod && new_volume state-$pod && name_backup first &&
-	    start_pod && produce && await is_backed_up
+	follow 'create secret'
+	all_is_well
+}
+
+# In a shared process namespace, the broker could reach the keys through /proc.
+only_the_backup_has_the_keys() {
+	kubectl exec logbroker-0 -c backup -- test -r /keys/rclone.conf
+	in_broker sh -ec 'test ! -e /keys; test ! -e /run/secrets; grep -x logsupervisor /proc/1/comm'
 }
 
 the_containers_have_no_privileges_and_a_read_only_root() {
 	local container
 	for container in broker backup; do
-		podman exec $pod-$container sh -ec 'grep -P "^Uid:\t9092\t" /proc/1/status; grep -P "^CapBnd:\t0+$" /proc/1/status
-		    grep -P "^NoNewPrivs:\t1" /proc/1/status; grep -oE "^\S+ / \S+ ro," /proc/mounts; test ! -w /tmp' || return
+		kubectl exec logbroker-0 -c "$container" -- sh -ec 'grep -P "^Uid:\t9092\t" /proc/1/status; test ! -w /tmp
+		    grep -P "^CapBnd:\t0+$" /proc/1/status; grep -P "^NoNewPrivs:\t1" /proc/1/status
+		    grep -oE "^\S+ / \S+ ro," /proc/mounts'
 	done
 }
 
-# In a shared process namespace, the broker could reach them through /proc.
-only_the_backup_has_the_keys() {
-	podman exec $pod-backup test -r /keys/rclone.conf && podman exec $pod-broker test ! -e /keys &&
-	    podman exec $pod-broker grep -x logsupervisor /proc/1/comm
-}
-
-the_gateway_refuses_another_host_name() {
-	[ "$(request 9094/topics -H 'Host: other.example' -w '%{http_code}')" = 403 ]
-}
-
-the_backup_completes_its_last_round_before_the_broker_stops() {
-	produce && stop_pod && has_state $pod-backup 'exited 0'
-}
-
-a_new_pod_has_the_records() {
-	start_pod && matches_ledger
+the_backup_completes_its_last_round_after_the_broker_has_stopped() {
+	stop_pod 0
+	start_pod
+	all_is_well
 }
 
 the_pod_starts_and_serves_while_the_store_is_away() {
-	stop_pod && stop_store && start_pod && await has_logged $pod-backup kube-store && produce && is_ready && matches_ledger
+	stop_pod 0
+	set_store away
+	start_pod
+	await logged backup 'connection refused'
+	ledger_holds
 }
 
 the_pod_starts_and_serves_without_its_keys() {
-	sed -i 's/rclone.conf:/misnamed.conf:/' "$work/keys.yaml"
-	stop_pod && start_pod && await has_logged $pod-backup 'config file' && produce && is_ready || return
-	sed -i 's/misnamed.conf:/rclone.conf:/' "$work/keys.yaml"
+	kubectl delete secret logbroker-backup
+	roll_out
+	await logged backup 'config file'
+	ledger_holds
+	follow 'create secret'
 }
 
 the_backup_continues_when_the_store_is_back() {
-	stop_pod && start_pod && start_store && the_backup_completes_its_last_round_before_the_broker_stops
+	roll_out
+	await logged backup 'connection refused'
+	set_store back
+	await is_backed_up
 }
 
 the_guard_refuses_an_empty_volume_and_names_the_backup() {
-	remove_pods && new_volume data-$pod && new_volume state-$pod && guard_refuses 8 &&
-	    has_logged $pod-guard "restore 'first'"
+	lose data state
+	guard_refuses 8 "restore 'first'"
 }
 
 the_guard_refuses_an_empty_volume_while_the_store_is_away() {
-	stop_store && guard_refuses 4 && start_store
+	set_store away
+	kubectl delete pod logbroker-0
+	guard_refuses 4 'connection refused'
+	set_store back
 }
 
 the_job_needs_a_name() {
@@ -237,12 +288,16 @@ the_job_needs_a_name() {
 }
 
 the_job_brings_the_records_back() {
-	run_job first 0 && start_pod && matches_ledger
+	run_job first 0
+	start_pod
+	ledger_holds
 }
 
 a_backup_that_refuses_its_old_name_leaves_the_pod_ready() {
-	await has_logged $pod-backup 'exited with 8' && produce && is_ready && matches_ledger &&
-	    stop_pod && has_state $pod-backup 'exited 143'
+	await logged backup 'exited with 8'
+	ledger_holds
+	[ "$(inspect backup restartCount)" = 0 ]
+	stop_pod 143
 }
 
 the_job_refuses_a_volume_with_records() {
@@ -250,35 +305,276 @@ the_job_refuses_a_volume_with_records() {
 }
 
 the_backup_begins_again_under_a_new_name() {
-	name_backup second && start_pod && matches_ledger && await is_backed_up &&
-	    the_backup_completes_its_last_round_before_the_broker_stops
+	follow BACKUP_NAME,
+	all_is_well
 }
 
 the_way_back_also_works_if_the_state_survives() {
-	remove_pods && new_volume data-$pod && guard_refuses 8 && has_logged $pod-guard "restore 'second'" &&
-	    run_job second 0 && name_backup third && start_pod && matches_ledger && await is_backed_up
+	lose data
+	go_back second third
+	all_is_well
 }
 
-remove_all
-trap remove_all EXIT
-mkdir -p "$work" && : >"$work/ledger" || exit
+pod_names_the_cause() {
+	kubectl describe pod logbroker-0 | grep 'config file'
+}
 
-check the_manifests_are_valid_for_the_oldest_and_the_newest_version
-check the_pod_starts_on_new_volumes
-check the_containers_have_no_privileges_and_a_read_only_root
-check only_the_backup_has_the_keys
-check the_gateway_refuses_another_host_name
-check the_backup_completes_its_last_round_before_the_broker_stops
-check a_new_pod_has_the_records
-check the_pod_starts_and_serves_while_the_store_is_away
-check the_pod_starts_and_serves_without_its_keys
-check the_backup_continues_when_the_store_is_back
-check the_guard_refuses_an_empty_volume_and_names_the_backup
-check the_guard_refuses_an_empty_volume_while_the_store_is_away
-check the_job_needs_a_name
-check the_job_brings_the_records_back
-check a_backup_that_refuses_its_old_name_leaves_the_pod_ready
-check the_job_refuses_a_volume_with_records
-check the_backup_begins_again_under_a_new_name
-check the_way_back_also_works_if_the_state_survives
-echo "100%: Checks: $checks, Failures: 0, Errors: 0"
+a_first_start_without_the_secret_names_the_cause() {
+	kubectl apply -f logbroker.yaml
+	await pod_names_the_cause
+	guard_refuses 4 'config file'
+	kubectl delete -f logbroker.yaml --cascade=foreground
+}
+
+# The pod is the one of tools.yaml, without its claim.
+a_client_in_another_namespace_reaches_each_port() {
+	local host=logbroker.$namespace.svc namespace=$namespace-client
+	make_namespace
+	sed 's/persistentVolumeClaim: .*/emptyDir: {}/' "$top/etc/kubernetes/tools.yaml" | kubectl create -f -
+	kubectl wait --for=condition=ready --timeout=2m pod/logbroker-tools
+	in_tools logbroker -b "$host" topics
+	# shellcheck disable=SC2016 # the inner shell expands them
+	in_tools bash -ec 'for place in 9093/metrics 9094/topics/events/offsets; do
+		exec 3<>"/dev/tcp/$0/${place%%/*}"
+		printf "GET /%s HTTP/1.1\r\nHost: %s\r\n\r\n" "${place#*/}" "$0" >&3
+		head -n 1 <&3 | tee /dev/stderr | grep -q " 200 "
+	done' "$host"
+	kubectl delete namespace "$namespace" --wait=false
+}
+
+a_forwarded_gateway_refuses_another_host_name() {
+	local address
+	timeout 1m kubectl -n "$namespace" port-forward --address 127.0.0.1 logbroker-0 :9094 >said &
+	await said Forwarding
+	address=$(grep -o '127[0-9.:]*' said)
+	curl -fsS -m 20 "$address/topics/events/offsets"
+	[ "$(curl -s -m 20 -o /dev/null -w '%{http_code}' -H 'Host: other.example' "$address/topics/events/offsets")" = 403 ]
+	kill $!
+}
+
+a_typo_reaches_neither_the_cluster_nor_the_pod() {
+	sed -i 's/;\[log]/[log]/; s/;retention_bytes/retention_byts/' logbroker.yaml
+	follow dry-run '/rollout restart/s/$/ || echo refused/'
+	said retention_byts
+	said '^refused'
+	kubectl get configmap logbroker -o yaml | fails grep retention_byts
+	[ "$(kubectl get statefulset logbroker -o 'jsonpath={.metadata.generation}')" = 1 ]
+}
+
+a_new_topic_and_the_retention_limit_take_effect() {
+	sed -i 's/retention_byts/retention_bytes/; /events = 1/a\    orders = 1' logbroker.yaml
+	follow dry-run
+	await_rollout
+	printf '%s\n' one rots three | in_broker logbroker produce orders
+	in_broker grep '^retention_bytes' /etc/logbroker/broker.ini
+	all_is_well
+}
+
+the_claim_can_be_enlarged_but_not_its_template() {
+	sed s/10Gi/20Gi/ logbroker.yaml | fails kubectl apply -f -
+	follow 'patch pvc'
+	[ "$(kubectl get pvc data-logbroker-0 -o 'jsonpath={.spec.resources.requests.storage}')" = 20Gi ]
+	kubectl apply -f logbroker.yaml
+}
+
+# has_point_after SECONDS: by the clock of this shell.
+has_point_after() {
+	local age
+	age=$(in_broker logbroker status | sed -nE 's/^backup +([0-9]+)s old.*/\1/p')
+	[[ -n $age && $((SECONDS - age - 2)) -gt $1 ]]
+}
+
+the_drill_restores_beside_the_running_broker() {
+	local count
+	count=$(wc -l <ledger)
+	await has_point_after "$SECONDS"
+	kubectl create -f - <<-END
+		---
+		{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: mailer},
+		 spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 64Mi}}}}
+	END
+	sed -i '$s/emptyDir: {}/persistentVolumeClaim: {claimName: mailer}/' tools.yaml
+	follow /scratch/data
+	said 'orders/0: start 0, end 3,'
+	in_tools logbroker dump --framing lines /scratch/data/events-0 >drilled
+	[ "$(wc -l <drilled)" -ge "$count" ]
+	in_broker logbroker consume -n "$(wc -l <drilled)" events | cmp - drilled
+}
+
+# mailer_prints RECORDS
+mailer_prints() {
+	[ "$(in_tools logbroker -b logbroker consume --timeout 5s --checkpoint /positions/mailer orders | xargs || true)" = "$1" ]
+}
+
+repair_and_seek_get_a_consumer_past_a_damaged_record() {
+	local segment
+	segment=$(locate data-logbroker-0)/orders-0/00000000000000000000.log
+	printf X | dd of="$segment" bs=1 seek="$(grep -abo rots "$segment" | cut -d: -f1)" conv=notrunc
+	mailer_prints one
+	follow 'delete pod logbroker-tools' '/drop-damaged/s/$/ || [ $? = 6 ]/'
+	said 'dropped offset 1'
+	all_is_well
+	follow /scratch/data
+	mailer_prints ''
+	follow 'to 4711' 's/4711/2/; s/events/orders/'
+	mailer_prints three
+}
+
+the_deletion_of_the_namespace_loses_nothing() {
+	delete_namespace_and_go_back
+	all_is_well
+}
+
+# The loss depends on the timing, so it is only reported.
+the_old_files_bring_a_deleted_namespace_back() {
+	delete_namespace_and_go_back
+	compare_ledger
+	echo "| with the files of 1.12.0, the deletion of the namespace lost $(wc -l <lost) records"
+	mv lost written-off
+	all_is_well
+}
+
+apply_upgrades_the_running_statefulset() {
+	take_files
+	follow BACKUP_NAME,
+	await_rollout
+	[ "$(kubectl get pod logbroker-0 -o 'jsonpath={.spec.containers[*].name}')" = broker ]
+	all_is_well
+	lose data state
+	go_back second third
+	all_is_well
+}
+
+# time_rollout BUCKET: prints the longest time without an acknowledgement.
+time_rollout() {
+	local first
+	first=$(wc -l <ledger)
+	roll_out
+	tail -n +"$first" ledger | awk -v name="$files, $1" 'NR > 1 && $3 - last > outage { outage = $3 - last } { last = $3 }
+	    END { printf "| outage of a rollout, %s: %.1f s\n", name, outage }'
+}
+
+a_rollout_keeps_the_records() {
+	time_rollout 'good bucket'
+	all_is_well
+}
+
+a_rollout_keeps_the_records_while_the_bucket_hangs() {
+	kill -STOP "$store"
+	time_rollout 'hanging bucket'
+	kill -CONT "$store"
+	all_is_well
+}
+
+a_rollout_keeps_the_records_with_a_week_of_pieces() {
+	stop_pod 0
+	echo "$(locate state-logbroker-0)/first/state" >order
+	await test ! -e order
+	start_pod
+	all_is_well
+	logged backup 'in the folder 000001'
+	time_rollout 'a week of pieces'
+	all_is_well
+}
+
+group_mishaps() {
+	check the_pod_starts_on_new_volumes
+	check the_backup_completes_its_last_round_after_the_broker_has_stopped
+	check the_pod_starts_and_serves_while_the_store_is_away
+	check the_pod_starts_and_serves_without_its_keys
+	check the_backup_continues_when_the_store_is_back
+	check the_guard_refuses_an_empty_volume_and_names_the_backup
+	check the_guard_refuses_an_empty_volume_while_the_store_is_away
+	check the_job_needs_a_name
+	check the_job_brings_the_records_back
+	check a_backup_that_refuses_its_old_name_leaves_the_pod_ready
+	check the_job_refuses_a_volume_with_records
+	check the_backup_begins_again_under_a_new_name
+	check the_way_back_also_works_if_the_state_survives
+}
+
+group_page() {
+	check the_manifests_are_valid_for_the_oldest_and_the_newest_version
+	check the_namespace_refuses_an_unrestricted_pod
+	check a_first_start_without_the_secret_names_the_cause
+	check the_pod_starts_on_new_volumes
+	check the_containers_have_no_privileges_and_a_read_only_root
+	check only_the_backup_has_the_keys
+	check a_client_in_another_namespace_reaches_each_port
+	check a_forwarded_gateway_refuses_another_host_name
+	check a_typo_reaches_neither_the_cluster_nor_the_pod
+	check a_new_topic_and_the_retention_limit_take_effect
+	check the_claim_can_be_enlarged_but_not_its_template
+	check the_drill_restores_beside_the_running_broker
+	check repair_and_seek_get_a_consumer_past_a_damaged_record
+	check the_deletion_of_the_namespace_loses_nothing
+}
+
+group_upgrade() {
+	take_files 1.12.0 || exit
+	check the_pod_starts_on_new_volumes
+	check the_old_files_bring_a_deleted_namespace_back
+	check apply_upgrades_the_running_statefulset
+}
+
+group_outage() {
+	local files=${1:-new files}
+	check the_pod_starts_on_new_volumes
+	check a_rollout_keeps_the_records
+	check a_rollout_keeps_the_records_while_the_bucket_hangs
+	check a_rollout_keeps_the_records_with_a_week_of_pieces
+}
+
+group_oldoutage() {
+	take_files 1.12.0 || exit
+	group_outage 'files of 1.12.0'
+}
+
+# run_group NAME: call it in a subshell. The password is "secret" in rclone's notation.
+run_group() {
+	group=$1 namespace=$1-$$
+	trap 'kill -KILL $(jobs -p); kubectl delete namespace "$namespace" --wait=false' EXIT
+	cd "$directory/work/$group" && touch said written-off && take_files && make_namespace || exit
+	"$top/tests/continuous/store_server.py" $node order >port &
+	store=$!
+	"$top/tests/container/kube_producer.py" "logbroker.$namespace.svc.cluster.local" >ledger &
+	await test -s port || exit
+	cat >rclone.conf <<-END
+		[store]
+		type = s3
+		provider = Other
+		endpoint = http://$node:$(<port)
+		access_key_id = owner
+		secret_access_key = made-up-key
+		[vault]
+		type = crypt
+		remote = store:bucket
+		filename_encryption = off
+		password = 7FVv26vQejyB1j066n0dK7ShCawEmQ
+	END
+	"group_$group"
+	echo "100%: Checks: $checks, Failures: 0, Errors: 0"
+}
+
+# run_groups NAME...: runs them side by side, and prints their logs.
+run_groups() {
+	local name pid pids=()
+	for name; do
+		rm -rf "$directory/work/$name" && mkdir -p "$directory/work/$name" || exit
+		(run_group "$name") &>"$directory/work/$name/log" </dev/null &
+		pids+=($!)
+	done
+	for pid in "${pids[@]}"; do wait "$pid" || status=1; done
+	for name; do cat "$directory/work/$name/log"; done
+}
+
+status=0
+ctr images import "$directory/images.tar" || exit
+if [ $# -gt 1 ]; then
+	run_groups "${@:2}"
+else
+	run_groups mishaps page upgrade
+	# The other groups would lengthen the times.
+	run_groups outage oldoutage
+fi
+exit $status

@@ -513,9 +513,17 @@ part_compose() {
 	if run images tests/container/images.sh build/compose; then
 		run compose "${engine[@]}" run env PATH="$PATH:/usr/sbin:$tools" tests/container/compose.sh build/compose/work
 		grep -h '^| ' "$logs/compose.log"
-		run kube tests/container/kube.sh build/compose
 	fi
 	"${engine[@]}" stop
+}
+
+part_kube() {
+	local cluster=(tests/container/cluster.sh build/kube/cluster)
+	run prepare tests/container/kube_prepare.sh build/kube || return
+	"${cluster[@]}" serve >"$logs/cluster.log" 2>&1 &
+	run kube "${cluster[@]}" run tests/container/kube.sh build/kube
+	grep '^| ' "$logs/kube.log"
+	"${cluster[@]}" stop
 }
 
 part_systems() {
