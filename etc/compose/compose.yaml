@@ -9,6 +9,7 @@ x-confined: &confined
   security_opt: ["no-new-privileges:true"]
   mem_limit: 128m
   stop_grace_period: 30s
+  logging: {driver: json-file, options: {max-size: 5m, max-file: "2"}}
 
 x-with-keys: &with-keys
   <<: *confined
@@ -38,6 +39,16 @@ services:
     command: [--help]
     profiles: [restore]
 
+  # Compose stops the consumers, then the broker, then the backup. So the last round has all positions and all records.
+  backup:
+    <<: *with-keys
+    command: [sh, /steps.sh, backup]
+    healthcheck: {test: [CMD, sh, /steps.sh, check-backup], interval: 5s}
+    depends_on: {guard: {condition: service_completed_successfully}}
+    restart: unless-stopped
+    # The last round gives up on a hanging bucket after 80 s. An upgrade with "up" replaces the backup while the broker runs.
+    stop_grace_period: 90s
+
   broker:
     <<: *confined
     image: logbroker
@@ -48,28 +59,25 @@ services:
       - ./conf:/etc/logbroker:ro,z
       - ./steps.sh:/steps.sh:ro,z
     # The tool, the live page and HTTP. They have no login and no encryption.
-    ports: ["127.0.0.1:9092-9094:9092-9094"]
+    ports: ["127.0.0.1:${LOGBROKER_PORTS:-9092-9094}:9092-9094"]
     healthcheck: {test: [CMD, logbroker, ping], interval: 5s, start_period: 10m}
-    depends_on: {guard: {condition: service_completed_successfully}}
+    # Do not wait for a healthy backup: it needs the broker.
+    depends_on: {backup: {condition: service_started}}
     restart: unless-stopped
 
-  backup:
-    <<: *with-keys
-    command: [sh, /steps.sh, backup]
-    healthcheck: {test: [CMD, sh, /steps.sh, check-backup], interval: 5s}
-    depends_on: {broker: {condition: service_healthy}}
-    restart: unless-stopped
-    stop_grace_period: 90s
-
-  # Put your program here. It depends on the backup so that it stops first, and the last round has its position.
+  # Put your program here. It must depend on the broker, because the backup saves no position after the broker's stop.
   consumer:
     <<: *confined
     image: logbroker
     command: logbroker -b broker follow --checkpoint /positions/sample --since @0 --timeout off events
     user: "9092:9092"
-    volumes: ["positions:/positions"]
-    healthcheck: {disable: true}
-    depends_on: [backup]
+    volumes:
+      - positions:/positions
+      # Without this, the image would leave an unused volume at each "down".
+      - {type: tmpfs, target: /var/lib/logbroker}
+    # The image's check is for a broker, and "up --wait" of Compose 2 fails on a disabled one.
+    healthcheck: {test: [CMD, "true"], interval: 5s}
+    depends_on: {broker: {condition: service_healthy}}
     restart: unless-stopped
 
 volumes:

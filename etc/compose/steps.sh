@@ -116,12 +116,18 @@ refuse_backup() {
 
 run_backup() {
 	destination=$(locate "$name")
+	state=/state/$(echo "$destination" | tr / _)
 	rm -f $refused
 	# The guard looks only directly below the root.
 	case $name in
 	*/*) refuse_backup 'In the file .env, set BACKUP_NAME to a name without a slash.' ;;
 	esac
-	logbroker backup --continuous --state "/state/$(echo "$destination" | tr / _)" --checkpoint /positions "$destination" &
+	# The writer would wait for a missing directory, as for an unmounted disk.
+	if [ "$root" = /backup ] && [ -e "$state/state" ] && [ ! -e "$destination" ]; then
+		refuse_backup "./backup/$name is gone. Bring it back and run \"docker compose stop\", or in the file .env, \
+set BACKUP_NAME to a name that you have never used."
+	fi
+	logbroker backup --continuous --state "$state" --checkpoint /positions "$destination" &
 	writer=$!
 	trap 'kill $writer; wait $writer; exit $?' TERM INT
 	wait $writer
@@ -135,7 +141,9 @@ run_backup() {
 
 # The backup is healthy once it has reported, and while it is not overdue.
 check_backup() {
-	[ ! -e $refused ] && logbroker status -o json | tr -d ' \n' | grep -q '"overdue":false,"report_age_seconds":[0-9]'
+	[ ! -e $refused ] || return
+	report=$(logbroker status -o json | tr -d ' \n')
+	echo "$report" | grep -q '"overdue":false' && echo "$report" | grep -q '"report_age_seconds":[0-9]'
 }
 
 case ${1:-} in
