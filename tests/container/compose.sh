@@ -1,6 +1,7 @@
 #!/bin/bash
 # compose.sh DIRECTORY [TEST...]: runs etc/compose in a copy of the tree, with the commands of logbroker-containers(7).
-# Start it with "engine.sh run", after images.sh. Each test builds on the previous ones, so the first failure ends the run.
+# Start it with "engine.sh run", which sets ENGINE, after images.sh.
+# Each test builds on the previous ones, so the first failure ends the run.
 #
 # shellcheck disable=SC2317 # the tests are called by name
 set -u
@@ -8,6 +9,8 @@ top=$(realpath "$(dirname "$0")/../..")
 work=$(realpath -m "$1")
 # shellcheck source=tests/container/ledger.sh
 . "$top/tests/container/ledger.sh"
+# shellcheck source=tests/container/upgrade.sh
+. "$top/tests/container/upgrade.sh"
 # This address exists only beside the engine.
 bucket=192.0.2.9
 checks=0
@@ -18,9 +21,10 @@ check() {
 	(set -eE; trap 'echo "error: line $LINENO: $BASH_COMMAND" >&2' ERR; "$@")
 	# shellcheck disable=SC2181 # a condition would turn off set -e
 	[ $? != 0 ] || return 0
+	rm -f "$work/producing"
 	cat "$work/said"
-	podman ps -a
-	docker-compose logs --tail 15 | cut -c-300
+	engine ps -a
+	docker compose logs --tail 15 | cut -c-300
 	echo "$0:${BASH_LINENO[0]}:F:compose:$1:0: see above"
 	echo "$((100 - 100 / checks))%: Checks: $checks, Failures: 1, Errors: 0"
 	exit 1
@@ -38,11 +42,22 @@ fails() {
 	! "$@"
 }
 
+engine() {
+	timeout --foreground 20m "$ENGINE" "$@"
+}
+
+# The page's commands go to the engine under test, whichever they name.
+podman() {
+	engine "$@"
+}
+
 docker() {
+	local compose=(docker compose)
 	echo "$SECONDS s: docker $*" >&3
-	[ "$1" = compose ] || { podman "$@"; return; }
+	[ "$1" = compose ] || { engine "$@"; return; }
 	[[ $2 != up && $2 != down ]] || save_output
-	timeout --foreground 20m docker-compose --progress quiet "${@:2}"
+	[ "$ENGINE" = docker ] || compose=(docker-compose)
+	timeout --foreground 20m "${compose[@]}" --progress quiet "${@:2}"
 }
 
 # display TEXT [PAGE]: prints the page's display that has this text; for a session, only its commands.
@@ -60,9 +75,16 @@ follow() {
 	cat "$work/said"
 }
 
-# podman loses the status of "compose run", so tests look at the output.
+# exits STATUS COMMAND...: podman loses the status of "compose run", so tests also look at the output.
+exits() {
+	local status=0
+	"${@:2}" || status=$?
+	[[ $ENGINE = podman || $status = "$1" ]] || { echo "error: the status is $status, not $1"; return 1; }
+}
+
+# try STATUS COMMAND...
 try() {
-	"$@" &>"$work/said" </dev/null || true
+	exits "$@" &>"$work/said" </dev/null
 	cat "$work/said"
 }
 
@@ -72,16 +94,27 @@ said() {
 
 # logged SERVICE PATTERN
 logged() {
-	podman logs "logbroker-$1-1" 2>&1 | grep -qE -- "$2"
+	engine logs "logbroker-$1-1" 2>&1 | grep -qE -- "$2"
 }
 
 # inspect SERVICE TEMPLATE
 inspect() {
-	podman inspect --format "$2" "logbroker-$1-1"
+	engine inspect --format "$2" "logbroker-$1-1"
 }
 
+# has_health CONTAINER STATUS
+has_health() {
+	[ "$(engine inspect --format '{{.State.Health.Status}}' "$1")" = "$2" ]
+}
+
+# podman keeps the status of the previous start until the next check.
 is_healthy() {
-	podman healthcheck run "logbroker-$1-1" >/dev/null 2>&1
+	[ "$ENGINE" = docker ] || engine healthcheck run "logbroker-$1-1" &>/dev/null || return
+	has_health "logbroker-$1-1" healthy
+}
+
+is_unhealthy() {
+	has_health "logbroker-$1-1" unhealthy
 }
 
 print_name() {
@@ -93,7 +126,7 @@ make_name() {
 }
 
 has_point() {
-	podman exec logbroker-broker-1 logbroker status -o json | grep -q '"age_known": *true'
+	engine exec logbroker-broker-1 logbroker status -o json | grep -q '"age_known": *true'
 }
 
 all_is_well() {
@@ -106,6 +139,7 @@ all_is_well() {
 guard_refuses() {
 	fails docker compose up -d
 	logged guard "docker compose run --rm restore $1\$"
+	[ "$(inspect guard '{{.State.ExitCode}}')" = 8 ]
 	fails pgrep -x logsupervisor
 }
 
@@ -127,7 +161,109 @@ add_mailer() {
 lose() {
 	docker compose stop
 	save_output
-	podman volume rm -f "logbroker_$1"
+	engine ps -aq --filter "volume=logbroker_$1" | xargs "$ENGINE" rm
+	engine volume rm "logbroker_$1"
+}
+
+# enter_copy NAME: the copy of the folder is made at the first call.
+enter_copy() {
+	if [ ! -e "$work/$1" ]; then
+		cp -r "$work/tree/etc/compose" "$work/$1"
+		echo "LOGBROKER_SOURCE=$work/tree" >"$work/$1/.env"
+	fi
+	cd "$work/$1"
+}
+
+# as_user COMMAND...: runs it as the owner of a clone, who is not root.
+as_user() {
+	setpriv --reuid 1234 --regid 1234 --clear-groups "$@"
+}
+
+up_waits_until_all_services_are_healthy() {
+	enter_copy trial
+	docker compose up -d --wait
+	is_healthy backup
+}
+
+a_second_copy_runs_beside_the_first() {
+	enter_copy trial
+	docker compose up -d
+	enter_copy second
+	follow LOGBROKER_PORTS
+	docker compose up -d
+	await curl -fsS -d one 127.0.0.1:9194/topics/events
+	[ -z "$(read_topic)" ]
+	docker compose down -v
+}
+
+down_leaves_only_the_named_volumes() {
+	enter_copy trial
+	docker compose up -d
+	await has_point
+	docker compose down
+	[ "$(engine volume ls -q | sort | xargs)" = "$(echo logbroker_{backup-state,positions,records})" ]
+}
+
+a_copy_without_the_local_backup_asks_for_a_new_name() {
+	local patience=60
+	enter_copy trial
+	docker compose up -d
+	await has_point
+	docker compose down
+	enter_copy without_backup
+	docker compose up -d
+	backup_asks_for_a_new_name
+	docker compose down -v
+	clear_ledger
+}
+
+the_owner_can_remove_the_folder() {
+	mkdir "$work/home"
+	enter_copy home/clone
+	chown -R 1234 "$work/home"
+	docker compose up -d
+	await has_point
+	fails as_user cp -r backup ../copy
+	follow 'find /backup'
+	cd ..
+	as_user rm -r clone
+	[ -z "$(engine ps -aq; engine volume ls -q)" ]
+}
+
+a_clone_with_umask_027_works() {
+	(umask 027 && enter_copy private)
+	enter_copy private
+	follow 'chmod -R'
+	docker compose up -d
+	all_is_well
+	docker compose down -v
+	clear_ledger
+}
+
+# The backup starts first, also if the broker then fails on a typo or a busy port.
+a_first_start_without_a_broker_does_not_use_up_the_name() {
+	enter_copy typo
+	docker compose up -d backup
+	await pgrep -f 'logbroker backup'
+	docker compose stop
+	docker compose up -d
+	all_is_well
+	docker compose down -v
+	clear_ledger
+}
+
+# check_health_of JSON: runs the backup's health check on this status.
+check_health_of() {
+	mkdir -p "$work/bin"
+	printf '#!/bin/sh\necho %s\n' "${1@Q}" >"$work/bin/logbroker"
+	chmod +x "$work/bin/logbroker"
+	PATH=$work/bin:$PATH sh steps.sh check-backup
+}
+
+the_health_check_takes_the_members_in_any_order() {
+	check_health_of '{"report_age_seconds": 1, "new": 0, "overdue": false}'
+	fails check_health_of '{"report_age_seconds": 1, "overdue": true}'
+	fails check_health_of '{"report_age_seconds": null, "overdue": false}'
 }
 
 # An editor may write no newline after the last line of .env.
@@ -143,7 +279,7 @@ a_copy_of_the_folder_runs_a_python_consumer() {
 
 # mailer_has_printed RECORDS
 mailer_has_printed() {
-	[ "$(podman logs logbroker-mailer-1 2>/dev/null | xargs)" = "$1" ]
+	[ "$(engine logs logbroker-mailer-1 2>/dev/null | xargs)" = "$1" ]
 }
 
 a_replay_passes_a_record_that_was_damaged_before_its_backup() {
@@ -152,11 +288,11 @@ a_replay_passes_a_record_that_was_damaged_before_its_backup() {
 	docker compose stop mailer backup
 	curl -fsS -d rots $gateway/topics/orders/0
 	curl -fsS -d three $gateway/topics/orders/0
-	segment=$(podman volume inspect --format '{{.Mountpoint}}' logbroker_records)/orders-0/00000000000000000000.log
+	segment=$(engine volume inspect --format '{{.Mountpoint}}' logbroker_records)/orders-0/00000000000000000000.log
 	printf X | dd of="$segment" bs=1 seek="$(grep -abo rots "$segment" | cut -d: -f1)" conv=notrunc
 	docker compose up -d
 	await logged backup 'offset 1 is damaged'
-	follow 'logbroker repair'
+	follow 'logbroker repair' 's/^docker compose run/exits 6 &/'
 	said 'dropped offset 1'
 	await logged backup 'up to date, in the folder 000002'
 	display skippable_gaps logbroker-operations.7 | sed s/events/orders/ >>conf/broker.ini
@@ -181,8 +317,12 @@ the_guard_prints_a_command_that_restores_a_name_with_blanks() {
 
 # There is no network, but images.sh has left the layers.
 the_file_works_unedited() {
-	podman untag logbroker
-	podman untag logbroker-backup
+	if [ "$ENGINE" = docker ]; then
+		engine rmi logbroker logbroker-backup
+	else
+		engine untag logbroker
+		engine untag logbroker-backup
+	fi
 	# A person needs a moment before the next command.
 	follow 'curl -d hello' '/logs consumer/i await logged consumer hello'
 	said '\| hello'
@@ -195,9 +335,10 @@ the_file_works_unedited() {
 the_services_are_confined() {
 	local service
 	for service in broker backup consumer; do
-		[ "$(inspect $service '{{.Config.User}} {{.HostConfig.ReadonlyRootfs}} {{.EffectiveCaps}}')" = '9092:9092 true []' ]
+		[ "$(inspect $service '{{.Config.User}} {{.HostConfig.ReadonlyRootfs}}')" = '9092:9092 true' ]
+		engine exec logbroker-$service-1 grep -E '^CapBnd:\s0+$' /proc/1/status
 	done
-	[ "$(podman port logbroker-broker-1 | sed 's/.* //' | sort | xargs)" = "$(echo 127.0.0.1:909{2,3,4})" ]
+	[ "$(engine port logbroker-broker-1 | sed 's/.* //' | sort | xargs)" = "$(echo 127.0.0.1:909{2,3,4})" ]
 	curl -fsS 127.0.0.1:9093/healthz
 	[ "$(curl -s -o /dev/null -w '%{http_code}' -H 'Host: other.example' $gateway/topics/events/offsets)" = 403 ]
 }
@@ -218,13 +359,20 @@ after_down_v_no_broker_starts_and_the_way_back_loses_and_repeats_nothing() {
 	[ "$(count_repeats)" = "$repeats" ]
 }
 
-# The last round needs the consumer's position and the broker.
 stopped_in_order() {
-	podman inspect --format '{{.State.FinishedAt.UnixNano}}' logbroker-{consumer,backup,broker}-1 | sort -nc
+	engine inspect --format '{{json .State.FinishedAt}}' logbroker-{consumer,broker,backup}-1 |
+	    xargs -n 1 date +%s%N -d | sort -nc
 }
 
-has_sent() {
-	[ "$(wc -l <"$work/ledger")" -ge "$1" ]
+down_v_under_a_busy_producer_loses_and_repeats_nothing() {
+	local name repeats
+	name=$(print_name) repeats=$(count_repeats)
+	start_producer
+	keep_output docker compose down -v
+	follow 'restore first' "s/first/$name/; s/second/$(make_name)/"
+	stop_producer
+	all_is_well
+	[ "$(count_repeats)" = "$repeats" ]
 }
 
 a_kill_and_the_loss_of_all_volumes_cost_at_most_15_seconds() {
@@ -234,7 +382,7 @@ a_kill_and_the_loss_of_all_volumes_cost_at_most_15_seconds() {
 	send 100000 0.25 2>/dev/null || true &
 	await has_sent $enough
 	killed=$(date +%s%3N)
-	podman kill logbroker-{backup,broker,consumer}-1
+	engine kill logbroker-{backup,broker,consumer}-1
 	wait $!
 	docker compose down -v
 	guard_refuses "$name"
@@ -248,9 +396,9 @@ the_records_are_lost_alone() {
 	name=$(print_name)
 	lose records
 	guard_refuses "$name"
-	podman start logbroker-consumer-1
+	engine start logbroker-consumer-1
 	await pgrep -f 'logbroker.* follow'
-	try docker compose run --rm restore "$name"
+	try 9 docker compose run --rm restore "$name"
 	said 'docker compose stop'
 	# The state has survived, and the name stays.
 	go_back "$name" /BACKUP_NAME/d
@@ -265,7 +413,7 @@ the_positions_are_lost_alone() {
 
 backup_asks_for_a_new_name() {
 	await logged backup 'set BACKUP_NAME to a name that you have never used'
-	await fails is_healthy backup
+	await is_unhealthy backup
 	ledger_holds
 	[ "$(inspect backup '{{.State.Status}} {{.RestartCount}}')" = 'running 0' ]
 	echo "BACKUP_NAME=$(make_name)" >>.env
@@ -284,11 +432,11 @@ the_name_is_changed_too_early() {
 	name=$(print_name)
 	docker compose down -v
 	echo "BACKUP_NAME=$(make_name)" >>.env
-	try docker compose up
+	try 1 docker compose up
 	said "docker compose run --rm restore $name\$"
-	try docker compose run --rm restore
+	try 2 docker compose run --rm restore
 	said 'usage: .* restore NAME'
-	try docker compose run --rm restore "$(print_name)"
+	try 2 docker compose run --rm restore "$(print_name)"
 	said 'Nothing is restored'
 	# podman would wait in "stop" for the containers that "up" has attached and not started.
 	go_back "$name" '/BACKUP_NAME/d; /compose stop/d'
@@ -307,12 +455,10 @@ the_name_is_never_changed_and_broker_ini_differs() {
 the_guard_misses_no_backup_after_an_edit_of_the_env_file() {
 	local name
 	name=$(print_name)
-	# "up" may replace the broker before the backup, whose last round then fails.
-	docker compose stop
 	echo BACKUP_NAME=shop/first >>.env
 	docker compose up -d
 	await logged backup 'without a slash'
-	await fails is_healthy backup
+	await is_unhealthy backup
 	docker compose down -v
 	echo BACKUP_ROOT=/state >>.env
 	guard_refuses "$name"
@@ -325,11 +471,13 @@ the_containers_restart_in_any_order() {
 	local order service repeats
 	repeats=$(count_repeats)
 	for order in 'consumer backup broker' 'backup broker consumer' 'broker consumer backup'; do
-		for service in $order; do podman stop "logbroker-$service-1"; done
-		for service in $order; do podman start "logbroker-$service-1"; done
+		for service in $order; do engine stop "logbroker-$service-1"; done
+		for service in $order; do engine start "logbroker-$service-1"; done
 		all_is_well
 	done
+	start_producer
 	docker compose restart -t 90
+	stop_producer
 	all_is_well
 	[ "$(count_repeats)" = "$repeats" ]
 }
@@ -337,7 +485,7 @@ the_containers_restart_in_any_order() {
 an_overdue_backup_is_unhealthy() {
 	sed -i 's/^max_backup_age = .*/max_backup_age = 1s/' conf/broker.ini
 	docker compose exec -T broker logbroker reload
-	await fails is_healthy backup
+	await is_unhealthy backup
 	is_healthy broker
 	cp "$top/etc/compose/conf/broker.ini" conf
 	docker compose exec -T broker logbroker reload
@@ -385,7 +533,7 @@ a_python_consumer_reads_a_new_topic_and_survives_the_way_back() {
 the_guard_says_how_to_begin_anew() {
 	docker compose down -v
 	guard_refuses "$(print_name)"
-	eval "$(podman logs logbroker-guard-1 2>&1 | sed '1,/To begin anew/d')" </dev/null
+	eval "$(engine logs logbroker-guard-1 2>&1 | sed '1,/To begin anew/d')" </dev/null
 	rm .env
 	clear_ledger
 	docker compose up -d
@@ -424,19 +572,18 @@ a_few_lines_send_the_backup_to_an_encrypted_bucket() {
 	# Each file that rclone has encrypted begins with this word.
 	await grep -rqa RCLONE "$work/served/shop-backup/first"
 	inspect broker '{{.Config.Env}}' | fails grep RCLONE
-	podman exec logbroker-backup-1 test -s /etc/ssl/certs/ca-certificates.crt
+	engine exec logbroker-backup-1 test -s /etc/ssl/certs/ca-certificates.crt
 }
 
 # A file that entered the build would make it compile again.
 an_upgrade_keeps_the_records_and_builds_without_keys_and_backup() {
 	local before
-	before=$(podman images -q logbroker)
+	before=$(engine images -q logbroker)
 	follow 'compose build'
-	[ "$(podman images -q logbroker)" = "$before" ]
-	podman tag logbroker older
-	podman build -q --format docker --pull-never -t docker.io/library/logbroker -f - conf <<<$'FROM older\nLABEL newer=yes'
-	docker compose up -d
-	[ "$(inspect broker '{{.Config.Labels.newer}}')" = yes ]
+	[ "$(engine images -q logbroker)" = "$before" ]
+	start_producer
+	upgrade_images
+	stop_producer
 	all_is_well
 }
 
@@ -468,9 +615,11 @@ sample_memory() {
 	local group id label='{{index .Config.Labels "com.docker.compose.service"}}'
 	local -A services
 	while sleep 0.2; do
-		for group in /sys/fs/cgroup/memory/libpod_parent/libpod-*; do
-			id=${group##*-}
-			: "${services[$id]:=$(podman inspect --format "$label" "$id")}"
+		for group in /sys/fs/cgroup/memory/{libpod_parent/libpod-*,docker/*}/; do
+			[ -d "$group" ] || continue
+			id=${group%/}
+			id=${id##*[-/]}
+			: "${services[$id]:=$(engine inspect --format "$label" "$id")}"
 			awk -v service="${services[$id]}" '{ value[$1] = $2 } END { if (service && value["total_rss"])
 			    print service, value["hierarchical_memory_limit"], value["total_rss"], value["oom_kill"] }' \
 			    "$group"/memory.{stat,oom_control} || true
@@ -479,7 +628,7 @@ sample_memory() {
 }
 
 in_tool() {
-	podman run --rm --network host --no-healthcheck logbroker bash -o pipefail -c "$1"
+	engine run --rm --network host --no-healthcheck logbroker bash -o pipefail -c "$1"
 }
 
 has_no_lag() {
@@ -487,6 +636,12 @@ has_no_lag() {
 }
 
 # The ledger ends here.
+the_consumers_log_stays_small() {
+	in_tool 'head -c 24M /dev/urandom | base64 -w 4000 | logbroker produce events'
+	await has_no_lag
+	[ "$(du -cm --apparent-size "$(locate_consumer_log)"* | awk 'END { print $1 }')" -le 11 ]
+}
+
 with_500_mb_each_container_stays_within_128_mib() {
 	local name sum patience=600
 	name=$(print_name)
@@ -514,9 +669,9 @@ bucket_has_all() {
 
 the_service_for_ci_becomes_healthy() {
 	follow 'health-cmd'
-	await podman healthcheck run ci
+	await has_health ci healthy
 	curl -fsS -d one 127.0.0.1:9194/topics/orders/3
-	podman rm -fv ci
+	engine rm -fv ci
 }
 
 the_image_runs_alone() {
@@ -525,32 +680,50 @@ the_image_runs_alone() {
 	said 'events/0: start 0, end 1,'
 	cd "$work"
 	follow 'podman cp' 's/\.\.\.$/--rm logbroker logsupervisor -t -f \/etc\/logbroker\/broker.ini/'
+	remove_all
+}
+
+the_image_runs_and_backs_up_as_the_owner_of_a_directory() {
+	local options
+	mkdir "$work/own"
+	cd "$work/own"
+	id() { echo 1234; }
+	# keep-id is for rootless podman.
+	follow 'mkdir data' 's/mkdir data/& \&\& chown 1234 data/; s/--userns keep-id//; s/\.\.\.$/-d --name broker logbroker/'
+	await engine exec broker logbroker ping
+	options=$(display 'mkdir data' | grep -oE -- '(--user|-v) "[^"]*"' | tr '\n' ' ')
+	follow 'volumes-from' "s|--volumes-from broker|$options|"
+	said 'events/0: start 0, end 0,'
+	remove_all
 }
 
 a_new_volume_works_for_any_user_in_group_0() {
-	podman run -d --name any --user 12345:0 logbroker
-	await podman healthcheck run any
-	podman rm -fv any
+	engine run -d --name any --user 12345:0 logbroker
+	await engine exec any logbroker status --check
+	engine rm -fv any
 }
 
 rclone_leaves_a_new_volume_empty() {
-	[ -z "$(podman run --rm logbroker-backup sh -c 'rclone listremotes >/dev/null; ls -A /var/lib/logbroker')" ]
+	[ -z "$(engine run --rm logbroker-backup sh -c 'rclone listremotes >/dev/null; ls -A /var/lib/logbroker')" ]
 }
 
 the_default_target_is_small() {
-	fails podman run --rm logbroker sh -c 'command -v rclone'
-	podman image inspect --format '{{.Config.Cmd}} {{.HealthCheck.Test}}' logbroker | grep 'logsupervisor.*status --check'
+	fails engine run --rm logbroker sh -c 'command -v rclone'
+	engine image inspect --format '{{.Config.Cmd}}' logbroker | grep logsupervisor
+	engine image inspect logbroker | tr -d ' \n' | grep -qF '"Test":["CMD","logbroker","status","--check"'
 }
 
 remove_all() {
-	podman rm -af -t 0 >/dev/null
-	podman volume rm -af >/dev/null
+	local now=()
+	[ "$ENGINE" = docker ] || now=(-t 0)
+	engine ps -aq | xargs -r "$ENGINE" rm -f "${now[@]}" >/dev/null
+	engine volume ls -q | xargs -r "$ENGINE" volume rm >/dev/null
 	stop_bucket
 }
 
 check_two_losses_twice() {
 	check after_down_v_no_broker_starts_and_the_way_back_loses_and_repeats_nothing
-	check after_down_v_no_broker_starts_and_the_way_back_loses_and_repeats_nothing
+	check down_v_under_a_busy_producer_loses_and_repeats_nothing
 	check a_kill_and_the_loss_of_all_volumes_cost_at_most_15_seconds
 	check a_kill_and_the_loss_of_all_volumes_cost_at_most_15_seconds
 }
@@ -561,6 +734,17 @@ check_all() {
 	check a_new_volume_works_for_any_user_in_group_0
 	check the_service_for_ci_becomes_healthy
 	check the_image_runs_alone
+	check the_image_runs_and_backs_up_as_the_owner_of_a_directory
+
+	check the_health_check_takes_the_members_in_any_order
+	check up_waits_until_all_services_are_healthy
+	check a_second_copy_runs_beside_the_first
+	check down_leaves_only_the_named_volumes
+	check a_copy_without_the_local_backup_asks_for_a_new_name
+	check the_owner_can_remove_the_folder
+	check a_clone_with_umask_027_works
+	check a_first_start_without_a_broker_does_not_use_up_the_name
+	check the_folder_of_1_12_0_works_and_takes_the_new_files
 
 	check a_copy_of_the_folder_runs_a_python_consumer
 	check a_replay_passes_a_record_that_was_damaged_before_its_backup
@@ -588,10 +772,15 @@ check_all() {
 	check an_upgrade_keeps_the_records_and_builds_without_keys_and_backup
 	check an_old_backup_can_be_deleted
 	check without_the_bucket_only_a_broker_with_records_starts
+	check the_consumers_log_stays_small
 	check with_500_mb_each_container_stays_within_128_mib
+	[ "$ENGINE" = docker ] || return 0
+	check an_upgrade_with_the_files_of_1_12_0_loses_nothing_with_any_bucket
+	check an_upgrade_loses_nothing_with_any_bucket
 }
 
 unset "${!LOGBROKER_@}" "${!COMPOSE_@}" "${!MINIO_@}" {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
+: "${ENGINE:?start this with engine.sh run}"
 rm -rf "$work"
 remove_all
 trap remove_all EXIT

@@ -23,6 +23,45 @@ send() {
 	done
 }
 
+# Starts a producer that never pauses, also while the broker is down.
+start_producer() {
+	local record
+	touch "$work/producing"
+	for _ in {1..100000}; do
+		[ -e "$work/producing" ] || break
+		record=r${EPOCHREALTIME/./}
+		! curl -fs -m 2 -o /dev/null -d "$record" $gateway/topics/events || echo "$record $(date +%s%3N)" >>"$work/ledger"
+	done &
+	producer=$!
+	await_more_records
+}
+
+has_sent() {
+	[ "$(wc -l <"$work/ledger")" -ge "$1" ]
+}
+
+await_more_records() {
+	await has_sent $(($(wc -l <"$work/ledger") + 50))
+}
+
+# The topic must have each acknowledged record. It may also have one whose answer was cut off, so the ledger adopts those.
+stop_producer() {
+	local lost
+	await_more_records
+	rm "$work/producing"
+	wait "$producer"
+	read_topic >"$work/topic"
+	lost=$(cut -d' ' -f1 "$work/ledger" | grep -cvxFf "$work/topic") || true
+	echo "$lost of $(wc -l <"$work/ledger") acknowledged records are lost"
+	[ "$lost" = 0 ]
+	sed 's/$/ 0/' "$work/topic" >"$work/ledger"
+}
+
+# Prints the running producer's longest time without an acknowledgement.
+print_outage() {
+	awk 'last && $2 - last > most { most = $2 - last } { last = $2 } END { printf "%.1f s", most / 1000 }' "$work/ledger"
+}
+
 read_topic() {
 	curl -fsS "$gateway/topics/events/records?until=now"
 }
@@ -30,9 +69,23 @@ read_topic() {
 # Call this before the consumer's container is removed.
 save_output() {
 	local id
-	for id in $(podman ps -aq --filter name=logbroker-consumer-1); do
-		podman logs "$id" >"$work/printed/$id" 2>/dev/null
+	for id in $(engine ps -aq --filter name=logbroker-consumer-1); do
+		engine logs "$id" >"$work/printed/$id" 2>/dev/null
 	done
+}
+
+locate_consumer_log() {
+	if [ "$ENGINE" = docker ]; then inspect consumer '{{.LogPath}}'; else inspect consumer '{{.HostConfig.LogConfig.Path}}'; fi
+}
+
+# keep_output COMMAND...: the command removes the consumer's container while that still prints.
+keep_output() {
+	local id
+	id=$(engine ps -aq --filter name=logbroker-consumer-1)
+	{
+		"$@"
+		grep -oE 'r[0-9]{16}|hello' <&4 >"$work/printed/$id"
+	} 4<"$(locate_consumer_log)"
 }
 
 list_printed() {

@@ -505,16 +505,30 @@ part_container() {
 	    grep '^size: ' "$logs/image.log"
 }
 
-part_compose() {
-	local engine=(tests/container/engine.sh build/compose) tools=$PWD/build/compose/tools/bin
-	[ -e "$tools/minio" ] ||
-	    run tools micromamba create -y -q -p "${tools%/bin}" -c conda-forge docker-compose minio-server || return
-	"${engine[@]}" serve >"$logs/engine.log" 2>&1 &
-	if run images tests/container/images.sh build/compose; then
-		run compose "${engine[@]}" run env PATH="$PATH:/usr/sbin:$tools" tests/container/compose.sh build/compose/work
-		grep -h '^| ' "$logs/compose.log"
-	fi
+# test_compose ENGINE DIRECTORY
+test_compose() {
+	local -x ENGINE=$1 PATH=$PATH:$PWD/build/compose/tools/bin
+	local engine=(tests/container/engine.sh "$2") status
+	mkdir -p "$2"
+	"${engine[@]}" serve >"$logs/$1-engine.log" 2>&1 &
+	tests/container/images.sh "$2" && "${engine[@]}" run tests/container/compose.sh "$2/work"
+	status=$?
 	"${engine[@]}" stop
+	return $status
+}
+
+# The checks mostly wait, so the two engines run side by side.
+part_compose() {
+	local tools=$PWD/build/compose/tools docker
+	[ -e "$tools/bin/minio" ] ||
+	    run tools micromamba create -y -q -p "$tools" -c conda-forge docker-compose minio-server || return
+	test_compose docker build/compose-docker >"$logs/docker.log" 2>&1 </dev/null &
+	docker=$!
+	run podman test_compose podman build/compose
+	announce docker
+	wait $docker
+	count docker $? "$logs/docker.log"
+	(cd "$logs" && grep '^| ' docker.log podman.log) | sed 's/^\(.*\)\.log:|/| \1:/'
 }
 
 part_kube() {
