@@ -627,8 +627,9 @@ sample_memory() {
 	done 2>/dev/null
 }
 
+# Compose labels the image as the service "broker", which would mislead sample_memory.
 in_tool() {
-	engine run --rm --network host --no-healthcheck logbroker bash -o pipefail -c "$1"
+	engine run --rm --network host --no-healthcheck --label com.docker.compose.service= logbroker bash -o pipefail -c "$1"
 }
 
 has_no_lag() {
