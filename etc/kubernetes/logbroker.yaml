@@ -94,13 +94,19 @@ spec:
               while true; do
                 logbroker backup --continuous --state "/state/$BACKUP_NAME" "rclone:vault:$BACKUP_NAME" &
                 wait $!
-                echo "the backup has exited with $?; next try in a minute" >&2
-                sleep 60 &
+                status=$?
+                # A stop in this pause has no last round, so only a refusal gets a long one.
+                case $status in
+                  2 | 6 | 8) pause=60; echo "after a restore, set a new BACKUP_NAME" >&2 ;;
+                  *) pause=2 ;;
+                esac
+                echo "the backup has exited with $status; next try in $pause s" >&2
+                sleep $pause &
                 wait $!
               done
           env:
             # After a restore, or after the loss of the volume "state", choose a name that you have never used.
-            # It must have no slash, or the guard does not find the backup.
+            # It must have no slash, or the backup does not start.
             - {name: BACKUP_NAME, value: first}
             - {name: RCLONE_CONFIG, value: /keys/rclone.conf}
           volumeMounts:

@@ -199,7 +199,7 @@ run_job() {
 go_back() {
 	guard_refuses 8 "restore '$1'"
 	run_job "$1" 0
-	follow BACKUP_NAME, "s/second/$2/; s/first/$1/"
+	follow BACKUP_NAME, "s/second/$2/"
 }
 
 # The manifest still has the name "first".
@@ -248,6 +248,17 @@ the_backup_completes_its_last_round_after_the_broker_has_stopped() {
 	all_is_well
 }
 
+has_caught_up_twice() {
+	[ "$(logged backup 'up to date' | wc -l)" -ge 2 ]
+}
+
+a_killed_backup_returns_after_a_short_pause() {
+	# shellcheck disable=SC2016 # the inner shell expands it
+	kubectl exec logbroker-0 -c backup -- sh -c 'kill -KILL $(cat /proc/1/task/1/children)'
+	await logged backup 'exited with 137; next try in 2 s'
+	await has_caught_up_twice
+}
+
 the_pod_starts_and_serves_while_the_store_is_away() {
 	stop_pod 0
 	set_store away
@@ -294,7 +305,8 @@ the_job_brings_the_records_back() {
 }
 
 a_backup_that_refuses_its_old_name_leaves_the_pod_ready() {
-	await logged backup 'exited with 8'
+	await logged backup 'exited with 8; next try in 60 s'
+	logged backup 'set a new BACKUP_NAME'
 	ledger_holds
 	[ "$(inspect backup restartCount)" = 0 ]
 	stop_pod 143
@@ -480,6 +492,7 @@ a_rollout_keeps_the_records_with_a_week_of_pieces() {
 group_mishaps() {
 	check the_pod_starts_on_new_volumes
 	check the_backup_completes_its_last_round_after_the_broker_has_stopped
+	check a_killed_backup_returns_after_a_short_pause
 	check the_pod_starts_and_serves_while_the_store_is_away
 	check the_pod_starts_and_serves_without_its_keys
 	check the_backup_continues_when_the_store_is_back
