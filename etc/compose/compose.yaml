@@ -40,6 +40,7 @@ services:
     profiles: [restore]
 
   # Compose stops the consumers, then the broker, then the backup. So the last round has all positions and all records.
+  # That needs images after 1.12.0, so run "docker compose build" before you use this file.
   backup:
     <<: *with-keys
     command: [sh, /steps.sh, backup]
@@ -75,7 +76,7 @@ services:
       - positions:/positions
       # Without this, the image would leave an unused volume at each "down".
       - {type: tmpfs, target: /var/lib/logbroker}
-    # The image's check is for a broker, and "up --wait" of Compose 2 fails on a disabled one.
+    # The image's check is for a broker, and "up --wait" of Compose 2 fails on a disabled one. Replace it for your program.
     healthcheck: {test: [CMD, "true"], interval: 5s}
     depends_on: {broker: {condition: service_healthy}}
     restart: unless-stopped

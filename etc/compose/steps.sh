@@ -124,8 +124,8 @@ run_backup() {
 	esac
 	# The writer would wait for a missing directory, as for an unmounted disk.
 	if [ "$root" = /backup ] && [ -e "$state/state" ] && [ ! -e "$destination" ]; then
-		refuse_backup "./backup/$name is gone. Bring it back and run \"docker compose stop\", or in the file .env, \
-set BACKUP_NAME to a name that you have never used."
+		refuse_backup "./backup/$name is gone. In the file .env, set BACKUP_NAME to a name that you have never used. \
+Or run \"docker compose stop\", and bring the directory back."
 	fi
 	logbroker backup --continuous --state "$state" --checkpoint /positions "$destination" &
 	writer=$!

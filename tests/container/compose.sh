@@ -364,6 +364,11 @@ stopped_in_order() {
 	    xargs -n 1 date +%s%N -d | sort -nc
 }
 
+# The sample consumer is quick, so it would end first without that order too.
+the_consumer_depends_on_the_broker() {
+	inspect consumer '{{index .Config.Labels "com.docker.compose.depends_on"}}' | grep '^broker:'
+}
+
 down_v_under_a_busy_producer_loses_and_repeats_nothing() {
 	local name repeats
 	name=$(print_name) repeats=$(count_repeats)
@@ -753,6 +758,7 @@ check_all() {
 
 	check the_file_works_unedited
 	check the_services_are_confined
+	check the_consumer_depends_on_the_broker
 	check_two_losses_twice
 	check the_records_are_lost_alone
 	check the_positions_are_lost_alone
@@ -781,7 +787,8 @@ check_all() {
 }
 
 unset "${!LOGBROKER_@}" "${!COMPOSE_@}" "${!MINIO_@}" {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
-: "${ENGINE:?start this with engine.sh run}"
+# The checks remove all containers and volumes, so they need the private engine. Only its network has this address.
+ip -br address show lo | grep -qF 192.0.2.53/ || { echo 'error: start this with engine.sh run' >&2; exit 1; }
 rm -rf "$work"
 remove_all
 trap remove_all EXIT

@@ -582,6 +582,7 @@ run_groups() {
 }
 
 status=0
+[[ ${KUBECONFIG:-} == "$directory"/* ]] || { echo 'error: start this with cluster.sh run' >&2; exit 1; }
 ctr images import "$directory/images.tar" || exit
 if [ $# -gt 1 ]; then
 	run_groups "${@:2}"

@@ -22,4 +22,5 @@ test_helpers += %D%/campaign.so
 
 # The parts store and s3 run these.
 EXTRA_DIST += %D%/store.py %D%/store_campaign.py %D%/store_kit.py %D%/store_rows.py %D%/store_sftp.py %D%/store_week.py
+# The parts compose and kube use this bucket.
 EXTRA_DIST += %D%/store_server.py
