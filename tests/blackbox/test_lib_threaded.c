@@ -154,10 +154,13 @@ START_TEST(records_of_several_threads_arrive_once_and_in_order)
 }
 END_TEST
 
+/* This record can join a batch that the flush has closed, so its outcome is not counted. */
 static void *
 wait_to_send(void *unused)
 {
-	ck_assert_int_eq(send_large(NEVER_MS), LB_OK);
+	static const char payload[LARGE_BYTES];
+
+	ck_assert_int_eq(lb_threaded_send(threaded, NULL, 0, payload, sizeof(payload), NEVER_MS, NULL, NULL, NULL), LB_OK);
 	return unused;
 }
 
