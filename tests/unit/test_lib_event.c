@@ -12,6 +12,7 @@
 #include <event2/event.h>
 
 #include "client/lib/logbroker-event.h"
+#include "client/lib/source.h"
 #include "tests/kit/completions.h"
 #include "tests/kit/peer.h"
 #include "tests/kit/resolver.h"
@@ -151,6 +152,44 @@ START_TEST(the_loop_keeps_deadlines)
 	ck_assert_int_eq(seen[0].code, LB_TIMED_OUT);
 	event_free(ticks);
 	lb_connection_free(connection);
+}
+END_TEST
+
+static int wanted_ms, processings;
+
+static struct lb_wants
+want_time(const struct lb_source *source)
+{
+	(void)source;
+	return (struct lb_wants){ .fd = -1, .timeout_ms = wanted_ms };
+}
+
+static void
+count_turn(struct lb_source *source)
+{
+	(void)source;
+	processings++;
+}
+
+/* The last row ends only if the early timer is set again. */
+static const struct { int first_ms, then_ms, turns; } timeouts[] = { { 3600000, 1, 1 }, { -1, 1, 1 }, { 1, 1, 1 }, { 1, 2, 2 } };
+
+START_TEST(a_changed_timeout_is_never_late)
+{
+	struct lb_source source;
+
+	lb_source_init(&source, &(struct lb_source_kind){ .wants = want_time, .process = count_turn });
+	processings = 0;
+	wanted_ms = timeouts[_i].first_ms;
+	ck_assert_int_eq(lb_event_attach(&source, base), 0);
+	wanted_ms = timeouts[_i].then_ms;
+	lb_source_changed(&source);
+	while (processings < timeouts[_i].turns)
+		ck_assert_int_eq(event_base_loop(base, EVLOOP_ONCE), 0);
+	wanted_ms = -1;
+	lb_source_changed(&source);
+	ck_assert_int_eq(event_base_get_num_events(base, EVENT_BASE_COUNT_ADDED), 0);
+	lb_event_detach(&source);
 }
 END_TEST
 
@@ -394,6 +433,7 @@ event_suite(void)
 	tcase_add_checked_fixture(core, setup, teardown);
 	tcase_add_test(core, the_loop_finds_everything);
 	tcase_add_test(core, the_loop_keeps_deadlines);
+	tcase_add_loop_test(core, a_changed_timeout_is_never_late, 0, sizeof(timeouts) / sizeof(timeouts[0]));
 	tcase_add_loop_test(core, the_loop_follows_descriptors_from_address_to_address, 0, 2);
 	tcase_add_test(core, callbacks_that_submit_do_not_keep_the_loop_from_polling);
 	tcase_add_test(core, an_attachment_without_memory_is_none);
