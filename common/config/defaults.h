@@ -38,7 +38,7 @@ bool defaults_is_log_key(const char *name);
 void defaults_store(void *base, const struct key *key, int64_t number);
 void defaults_copy(void *base, const void *from_base, const struct key *key);
 
-/* Returns why the valid value `text` of key `index` may remove more records than intended, or NULL. */
+/* Returns why the valid value `text` of key `index` probably does not do what was intended, or NULL. */
 const char *defaults_find_warning(int index, const char *text, int64_t number);
 
 /* The defaults that depend on the machine. The caller frees the path; it is NULL if memory is out. */

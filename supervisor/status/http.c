@@ -377,6 +377,7 @@ check_host(const struct settings *settings, struct evhttp_request *request)
 	if (host == NULL || guard_allows_host(settings->allow_host, host, true))
 		return true;
 	snprintf(text, sizeof(text), GUARD_HOST_REFUSAL, host);
+	LOG_LIMITED(LOG_INFO, "a request to the HTTP listener got 403: %s", text);	/* Prometheus shows only the status */
 	send_text(request, STATUS_FORBIDDEN, text);
 	return false;
 }

@@ -55,6 +55,25 @@ always_accepts_only_addresses_and_listed_names() {
 	stop_broker
 }
 
+the_http_listener_logs_few_of_its_refusals() {
+	topics+=$'\ncheck_host = always'
+	start_broker
+	for _ in {1..20}; do
+		answers other.test '403 403 403'
+	done
+	stop_broker
+	grep -q "supervisor: .* got 403: Host 'other.test' is refused.* allow_host" broker.err
+	[ "$(grep -c 'supervisor: .* is refused' broker.err)" -lt 20 ]
+}
+
+# a_listed_name_with_a_leading_dot_gets_a_warning LIST WARNINGS
+a_listed_name_with_a_leading_dot_gets_a_warning() {
+	topics=${topics/= broker/= $1}
+	start_broker
+	stop_broker
+	[ "$(grep -c "broker.ini:[0-9]*: allow_host: .* not a host name" broker.err || :)" -eq "$2" ]
+}
+
 a_reload_applies_both_keys() {
 	start_broker
 	sed -i '/^allow_host/a check_host = always' broker.ini
@@ -74,5 +93,9 @@ a_reload_applies_both_keys() {
 echo "Running suite(s): hosts"
 check by_default_only_the_gateway_on_loopback_checks
 check always_accepts_only_addresses_and_listed_names
+check the_http_listener_logs_few_of_its_refusals
+check a_listed_name_with_a_leading_dot_gets_a_warning .example.test 1
+check a_listed_name_with_a_leading_dot_gets_a_warning broker,.example.test 1
+check a_listed_name_with_a_leading_dot_gets_a_warning 'a.example.test b.example.test.' 0
 check a_reload_applies_both_keys
 finish
