@@ -289,15 +289,19 @@ class Kafka:
 
     def fetch_commits(self, group: str) -> list[int]:
         """Return the group's offset in each partition. It is negative if there is no commit."""
+        problem = f"cannot read the offsets of the group {group}"
         with self.connect({"group.id": group}) as consumer:
             places = [TopicPartition(self.topic, partition) for partition in range(len(self.ends))]
             try:
-                return [place.offset for place in consumer.committed(places, timeout=CONNECT_SECONDS)]
+                places = consumer.committed(places, timeout=CONNECT_SECONDS)
             except KafkaException as error:
-                problem = f"cannot read the offsets of the group {group}"
                 if any(map(is_group_denied, poll_events(consumer))):
                     raise Stop(f"{problem}; check its name, and give the login the right Describe on it") from None
                 raise self.explain_timeout(f"{problem} ({error.args[0].str()})") from None
+        for place in places:
+            if place.error is not None:
+                raise Stop(f"{problem} in partition {place.partition} ({explain_error(place.error)}); run this again")
+        return [place.offset for place in places]
 
     def check_group(self, group: str) -> None:
         """A finished group can have a lag, because markers and aborted messages count. So try to read from its offsets."""

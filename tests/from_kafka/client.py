@@ -16,12 +16,13 @@ import base64
 import json
 import os
 import sys
+import time
 from collections import defaultdict
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 TOPIC = os.environ.get("KAFKA_TOPIC", "orders")
 SERVERS = {"bootstrap.servers": os.environ.get("KAFKA_SERVERS")}
@@ -62,14 +63,38 @@ def send_history(first: int, count: int) -> None:
     print("\n".join(format_line(*pair) for pair in pairs))
 
 
+def find_commits(consumer: Consumer, places: list[TopicPartition]) -> list[TopicPartition]:
+    """A new node first answers with NOT_COORDINATOR, for the group or for each partition."""
+    for _ in range(1200):
+        try:
+            commits = consumer.committed(places, timeout=120)
+            errors = [place.error for place in commits if place.error is not None]
+        except KafkaException as error:
+            errors = [error.args[0]]
+        if not errors:
+            return commits
+        time.sleep(0.1)
+    raise KafkaException(errors[0])
+
+
+def take_message(consumer: Consumer) -> Message | None:
+    """Returns None at the end of the partition."""
+    message = consumer.poll(120)
+    error = message.error()
+    if error is not None and error.code() != KafkaError._PARTITION_EOF:
+        raise KafkaException(error)
+    return message if error is None else None
+
+
 def consume(group: str, count: int) -> None:
     """Reads one partition after the other. That keeps each key's order after their number was doubled."""
     consumer = Consumer({**SERVERS, "group.id": group, "enable.auto.commit": False, "enable.partition.eof": True,
                          "auto.offset.reset": "earliest", "fetch.wait.max.ms": 10})
-    for partition in sorted(consumer.list_topics(TOPIC, timeout=120).topics[TOPIC].partitions):
-        consumer.assign([TopicPartition(TOPIC, partition)])
+    partitions = sorted(consumer.list_topics(TOPIC, timeout=120).topics[TOPIC].partitions)
+    for place in find_commits(consumer, [TopicPartition(TOPIC, partition) for partition in partitions]):
+        consumer.assign([TopicPartition(TOPIC, place.partition, place.offset if place.offset >= 0 else OFFSET_BEGINNING)])
         last = None
-        while count > 0 and not (message := consumer.poll(120)).error():
+        while count > 0 and (message := take_message(consumer)) is not None:
             print(format_line(message.key(), message.value()))
             last = message
             count -= 1

@@ -333,6 +333,26 @@ class Consumer(Consumer):
 	await step_5_asks_for_the_right_describe
 }
 
+# Request 9 is OffsetFetch. A new node answers it with error 16, NOT_COORDINATOR.
+the_old_consumer_waits_for_its_coordinator() {
+	begin 30
+	mock fail 9 16 8
+	client consume billing 30 >handled
+	[ "$(wc -l <handled)" -eq 30 ]
+}
+
+# Error 88, UNSTABLE_OFFSET_COMMIT, concerns only one partition. The mock cannot give such an answer.
+a_partition_with_an_error_is_not_taken_for_one_without_a_commit() {
+	begin 30
+	client consume billing 30 >/dev/null
+	adapt '
+class Consumer(Consumer):
+    def committed(self, places, timeout):
+        from types import SimpleNamespace
+        return [*super().committed(places[:2], timeout), SimpleNamespace(partition=2, offset=-1001, error=KafkaError(88))]'
+	stops_with 'group billing in partition 2 .*run this again' python3 from_kafka.py -F kafka.conf --group billing orders
+}
+
 # On a busy machine, the shortened timeout can pass before Kafka has answered.
 step_5_asks_for_the_right_describe() {
 	has_status 1 copy --group billing 2>stop.err && grep -q 'group billing.*the right Describe' stop.err
@@ -411,6 +431,8 @@ check a_large_record_names_the_setting
 check a_second_copy_is_refused
 check a_group_is_checked_without_history
 check a_partition_without_a_commit_is_named_after_the_others_have_finished
+check the_old_consumer_waits_for_its_coordinator
+check a_partition_with_an_error_is_not_taken_for_one_without_a_commit
 check only_step_5_needs_a_right_on_a_group
 check the_fetch_size_of_the_settings_file_counts
 check two_processes_continue_from_the_position
