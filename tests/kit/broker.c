@@ -170,11 +170,11 @@ remove_entry(const char *path, const struct stat *status, int type, struct FTW *
 static void
 make_root(void)
 {
-	const char *directory = getenv("TMPDIR");
+	const char *given = getenv("TMPDIR");
+	char *real = given != NULL ? realpath(given, NULL) : NULL;	/* as in /proc, and in the programs' messages */
 
-	if (directory == NULL || *directory != '/' || strlen(directory) > 40)
-		directory = "/tmp";
-	snprintf(root, sizeof root, "%s/lb-XXXXXX", directory);
+	snprintf(root, sizeof root, "%s/lb-XXXXXX", real != NULL && strlen(real) <= 40 ? real : "/tmp");
+	free(real);
 	if (mkdtemp(root) == NULL || chmod(root, 0755) < 0) {
 		perror(root);
 		exit(1);

@@ -495,13 +495,16 @@ void
 logkit_begin(struct logkit *kit, enum record_format format, int64_t segment_bytes)
 {
 	const char *tmp = getenv("TMPDIR");
-	char path[LOGKIT_PATH_BYTES / 2];
+	char path[LOGKIT_PATH_BYTES / 2], *real;
 
 	memset(kit, 0, sizeof(*kit));
 	snprintf(path, sizeof(path), "%.200s/logkit-XXXXXX", tmp == NULL ? "/tmp" : tmp);
 	ck_assert_ptr_nonnull(mkdtemp(path));
-	snprintf(kit->data_path, sizeof(kit->data_path), "%s", path);
-	snprintf(kit->path, sizeof(kit->path), "%s/t-0", path);
+	real = realpath(path, NULL);	/* as in /proc */
+	ck_assert_ptr_nonnull(real);
+	snprintf(kit->data_path, sizeof(kit->data_path), "%s", real);
+	snprintf(kit->path, sizeof(kit->path), "%s/t-0", real);
+	free(real);
 	kit->data_fd = open(kit->data_path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	ck_assert_int_ne(kit->data_fd, -1);
 	kit->settings = (struct partition_settings){ .record_format = format, .segment_bytes = segment_bytes,

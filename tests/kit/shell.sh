@@ -2,7 +2,7 @@
 # Sourced by the shell tests that run a broker. They start in the build directory; each check runs in a directory of its own.
 
 build=${LOGBROKER_BUILD:-$PWD}
-scratch=$(mktemp -d)
+scratch=$(realpath "$(mktemp -d)")
 trap 'rm -rf "$scratch"' EXIT
 checks=0
 failures=0
