@@ -109,6 +109,13 @@ row_polls() {
 	done
 }
 
+row_post_follower() {
+	alternate_builds 'broker: with_gateway 1 count_cpu broker_cpu_ns raw http-poll 1 1'
+	title "100 B x 1, written, 100 records/s: the servers' processor time for a POST and one follower's long poll"
+	figure request_ns us 1e3
+	show_change broker 'POST and poll' '<=1.05x'
+}
+
 row_keyed() {
 	alternate 'each: with_gateway 64 raw http-shares 64 0' 'pairs: with_gateway 64 raw http-pairs 0' \
 	    'each_forced: with_gateway 64 raw http-shares 64 1' 'pairs_forced: with_gateway 64 raw http-pairs 1'
