@@ -1,5 +1,5 @@
 # Benchmarks, run by hand. See README in this folder.
-noinst_PROGRAMS = %D%/probe %D%/library
+test_helpers += %D%/probe %D%/library
 %C%_probe_SOURCES = %D%/bare.c %D%/commit.c %D%/followers.c %D%/http.c %D%/io.c %D%/kafka.c %D%/load.c %D%/probe.c %D%/probe.h \
 	%D%/day.c %D%/delivery.c %D%/events.c %D%/polls.c %D%/raw.c %D%/redis.c %D%/relay.c %D%/steady.c \
 	client/tool/bench/tally.c tests/kit/wire.c

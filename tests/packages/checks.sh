@@ -116,6 +116,13 @@ an_installed_example_links_with_both_libraries() {
 	[ "$(ldd relay | grep -c 'liblogbroker.* => /')" -eq 2 ]
 }
 
+# Only the compiler that wrote them can read the sections of link-time optimization.
+the_static_libraries_have_only_plain_code() {
+	local libraries=("$(pkg-config --variable=libdir liblogbroker)"/liblogbroker{-event,}.a)
+	[[ $(readelf -SW "${libraries[@]}") != *lto_* ]]
+	cc -fno-lto -o relay /usr/share/doc/logbroker/examples/relay.c "${libraries[@]}" -levent_core -pthread
+}
+
 the_http_examples_are_installed_uncompressed() {
 	ls /usr/share/doc/logbroker/examples/records.{py,go,mjs}
 }
@@ -197,7 +204,7 @@ report() {
 
 plan=(the_six_commands_work_without_the_source the_topic_has_one_partition the_broker_listens_only_on_loopback
 	the_gateway_serves_the_topic an_installed_example_links_with_both_libraries the_http_examples_are_installed_uncompressed
-	the_libraries_are_installed man_finds_every_function)
+	the_static_libraries_have_only_plain_code the_libraries_are_installed man_finds_every_function)
 if [ "$way" = package ]; then
 	plan=(a_normal_user_builds_packages_that_install make_deb_keeps_the_packages_of_other_versions "${plan[@]}"
 		the_markdown_manual_is_beside_the_readme

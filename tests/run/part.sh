@@ -64,10 +64,10 @@ build_gcc() {
 	configure gcc gcc '-g1 -O2' && build gcc all
 }
 
-# build_gcc_tests [TARGET...]: the default is all test programs.
+# build_gcc_tests [TARGET...]: the default is all test programs. The benchmarks' programs are optimized like the product.
 build_gcc_tests() {
 	[ $# -gt 0 ] || set -- check TESTS=
-	build_gcc && build_tests gcc '-g1 -Og' "$@"
+	build_gcc && build gcc tests/bench/{probe,library} && build_tests gcc '-g1 -Og' "$@"
 }
 
 # Tests mostly wait, so it takes several to keep a processor busy.
@@ -272,13 +272,13 @@ check_archive() {
 }
 
 build_binary() {
-	rm -f build/gcc/logbroker-*-linux-*.tar.gz
-	build_gcc && build gcc dist-binary
+	rm -f build/lto/logbroker-*-linux-*.tar.gz
+	configure lto gcc '-O2 -flto' && build lto dist-binary
 }
 
 part_dist() {
-	build_binary || return
-	run binary tests/binary/archive.sh build/gcc/logbroker-*-linux-*.tar.gz
+	build_gcc && build_binary || return
+	run binary tests/binary/archive.sh build/lto/logbroker-*-linux-*.tar.gz
 	unset LOGBROKER_BUILD	# distcheck has its own build
 	work_in_memory
 	CONFIG_SHELL=/bin/sh XZ_OPT=-0 run distcheck as_one_test check_archive
@@ -549,7 +549,7 @@ part_systems() {
 }
 
 part_binary() {
-	build_binary && run minimal tests/binary/minimal.sh build/gcc/logbroker-*-linux-*.tar.gz build/binary
+	build_binary && run minimal tests/binary/minimal.sh build/lto/logbroker-*-linux-*.tar.gz build/binary
 }
 
 part_slowdisk() {
