@@ -4,6 +4,7 @@
 #include "client/tool/command.h"
 
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 
 #include <errno.h>
@@ -87,4 +88,20 @@ command_run(const char *command, int input_fd, const struct lb_batch *batch, int
 		return TOOL_INTERNAL;
 	}
 	return status == 0 ? TOOL_DONE : report_failure(batch, count, status);
+}
+
+/* The command shares the file's offset. That stays 0 if the command ignores its input, maps it, or opens /dev/stdin. */
+bool
+command_warn_of_unread(int input_fd, const struct lb_batch *batch, int64_t count)
+{
+	int64_t read_bytes = lseek(input_fd, 0, SEEK_CUR);
+	struct stat input;
+
+	if (read_bytes <= 0 || fstat(input_fd, &input) != 0 || read_bytes >= input.st_size)
+		return false;
+	tool_say("warning: %s/%d: the command of --exec read only %" PRId64 " of %" PRId64 " bytes, but offsets %" PRId64 " to "
+	    "%" PRId64 " count as read; the command must read the whole batch; logbroker consume -h shows a loop that runs a job "
+	    "for each record; this warning appears only once", batch->topic, batch->partition, read_bytes, (int64_t)input.st_size,
+	    batch->base_offset, batch->base_offset + count - 1);
+	return true;
 }

@@ -7,6 +7,8 @@
 
 #include <sys/resource.h>
 
+#include <stdbool.h>
+
 #include <logbroker.h>
 
 /* Returns an empty file for a batch, which the caller closes; or -1 after an error message. */
@@ -18,5 +20,8 @@ int command_open_input(void);
  */
 int command_run(const char *command, int input_fd, const struct lb_batch *batch, int64_t count,
     const struct rlimit *descriptors);
+
+/* Call it after command_run. Warns and returns true if the command has read a part of its input, but not all. */
+bool command_warn_of_unread(int input_fd, const struct lb_batch *batch, int64_t count);
 
 #endif

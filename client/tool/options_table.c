@@ -439,7 +439,7 @@ static const struct option option_table[] = {
 	{ "--times", NULL, VERB_TOPICS, FLAG(times), NULL,
 	    "show the times of the oldest and newest records, and the lag in seconds" },
 	{ "--exec", "COMMAND", VERB_READERS, SETTER(set_exec), NULL,
-	    "give each batch to COMMAND's stdin; it counts as read after exit 0" },
+	    "give each batch to COMMAND's stdin; all of it counts as read after exit 0" },
 	{ "--linger", "TIME", VERB_READERS, SETTER(set_read_linger), NULL,
 	    "at the end of a log, gather records for up to TIME, such as 5s [0]" },
 	{ "--max-bytes", "SIZE", VERB_READERS | VERB_BENCH, SETTER(set_max_bytes), NULL, "bytes to ask for at a time [1MiB]" },

@@ -138,6 +138,8 @@ run_command(struct printer *printer, const struct lb_batch *batch)
 
 	fstat(STDOUT_FILENO, &before);
 	result = command_run(printer->options->exec, printer->output->fd, batch, printer->written, &printer->descriptors);
+	if (result == TOOL_DONE && !printer->unread_said)
+		printer->unread_said = command_warn_of_unread(printer->output->fd, batch, printer->written);
 	if (result == TOOL_COMMAND && printer->options->checkpoint != NULL)
 		tool_say("the next run repeats these records; to skip them, run %s %s/%d --to %" PRId64,
 		    verb_format_seek(printer->options, printer->options->checkpoint), batch->topic, batch->partition,

@@ -21,6 +21,7 @@ struct printer {
 	int64_t left;			/* records that may still be delivered */
 	int result;			/* enum tool_exit of a failure that was reported */
 	int64_t written;		/* records in the output; with --exec, in this batch */
+	bool unread_said;		/* the warning about a partly read batch was printed */
 	struct timestamp stamp;		/* the current record's time */
 	char json_head[LB_TOPIC_NAME_MAX + 80];	/* a record's JSON up to the last two digits of its offset */
 	size_t json_head_bytes;

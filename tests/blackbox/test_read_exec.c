@@ -31,6 +31,28 @@ static const struct script scripts[] = {
 	    "seq -f %0999g 300 | logbroker produce t\n"
 	    "logbroker consume --checkpoint cp --exec true t; echo exit $?; positions",
 	    "exit 0\n300\n", NULL },
+	{ "a command that reads only a part causes one warning, and its batches count as read",
+	    "seq 7 | logbroker produce t\n"
+	    "logbroker consume --checkpoint cp --max-bytes 27 --exec 'read n; echo $n' t 2>err; echo exit $?; positions\n"
+	    "grep -c warning err; cat err >&2",
+	    "1\n4\n7\nexit 0\n7\n1\n", "t/0: the command of --exec read only 2 of 6 bytes, but offsets 0 to 2 count as read" },
+	{ "the warning also sees other framings, and a command that seeks back",
+	    "seq 7 | logbroker produce t\n"
+	    "warns() { logbroker consume t \"$@\" 2>&1 | grep -c 'read only'; }\n"
+	    "warns --exec 'bash -c read'; warns -o jsonl --exec 'read r'; warns --framing len32 --exec 'dd bs=5 count=1'",
+	    "1\n1\n1\n", NULL },
+	{ "a command that reads all, reads nothing, reopens its input or fails causes no such warning",
+	    "seq 7 | logbroker produce t\n"
+	    "for command in cat 'while read n; do :; done' true 'cat /dev/stdin' 'read n; false'; do\n"
+	    "  for form in '-o text' '-o json' '--framing len32'; do logbroker consume $form --exec \"$command\" t; done\n"
+	    "done 2>&1 >out | grep -c warning",
+	    "0\n", NULL },
+	{ "the loop of the help runs a job for each record, and stops at a failure",
+	    "printf '%s\\n' ' a\\n  *' '' -n bad last | logbroker produce t\n"
+	    "echo 'r=$(cat); printf \"[%s]\" \"$r\"; [ \"$r\" != bad ]' >job; chmod +x job\n"
+	    "logbroker consume -h | sed '1,/for each record/d; s,/srv/job/pos events,cp t,' >example\n"
+	    "sh example; echo exit $?; positions",
+	    "[ a\\n  *][][-n][bad]exit 10\n0\n", NULL },
 	{ "a signal lets the command finish and starts no other",
 	    "seq 3 | logbroker produce t\n"
 	    "logbroker follow --from 0 --checkpoint cp --max-bytes 9 --exec 'kill $PPID; cat' t; echo exit $?; positions",
