@@ -206,6 +206,21 @@ to_moves_forward_and_back_to_a_time() {
 	leaves_files 2 'takes the position' job/follower t --at-most "$when" --apply
 }
 
+a_position_that_looks_like_a_time_is_explained() {
+	begin
+	leaves_files 0 '--to 01:05 means partition 1, offset 5; a time needs its date' job/follower t --to 01:05
+	leaves_files 2 '--to 14:05 means partition 14, offset 5; a time needs its date' job/follower t --to 14:05
+	leaves_files 8 '--to 1:30 means partition 1, offset 30;' job/follower t --to 1:30 --apply
+	for position in 1:5 1:60 24:05 0:05,1:05; do
+		seek job/follower t --to $position || :
+		has_status 1 grep 'needs its date' seek.err
+	done
+	seek job/follower t --to 01:05 --apply
+	grep -q 'means partition 1' seek.err
+	[ "$(offsets_of job/follower)" = '9 5' ]
+	stop_broker
+}
+
 a_time_whose_records_are_removed_gives_a_warning() {
 	begin_with_old_records
 	seek job/follower t --since 4h
@@ -391,6 +406,7 @@ check removed_records_are_neither_a_target_nor_skipped
 check only_moved_partitions_get_a_fingerprint
 check a_damaged_record_gives_no_fingerprint
 check to_moves_forward_and_back_to_a_time
+check a_position_that_looks_like_a_time_is_explained
 check a_time_whose_records_are_removed_gives_a_warning
 check a_place_that_is_a_time_moves_like_its_offset
 check a_job_keeps_its_own_partitions

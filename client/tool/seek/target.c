@@ -103,6 +103,19 @@ is_time(const char *text)
 	return text[0] == '@' || fnmatch("[0-9][0-9][0-9][0-9]-*:*", text, 0) == 0;
 }
 
+/* --since takes 09:30 for a time of day, so a user may expect that of --to. */
+static void
+explain_position(const char *text, int64_t now_ms)
+{
+	const char *rest = text;
+	int64_t partition = number_take(&rest, CHECKPOINT_PARTITION_MAX);
+	int64_t offset = *rest == ':' ? number_parse(rest + 1, INT64_MAX) : -1;
+
+	if (partition >= 0 && offset >= 0 && moment_parse(text, now_ms, MOMENT_EARLIER) != MOMENT_INVALID)
+		tool_say("--to %s means partition %d, offset %d; a time needs its date, such as 2027-01-31T14:05", text,
+		    (int)partition, (int)offset);
+}
+
 /* --times rounds up, so a printed time can be a second ahead. */
 static int
 parse_time(struct target *target, const char *text, int64_t now_ms)
@@ -152,6 +165,8 @@ target_parse(struct target *target, const struct options *options, const struct 
 	int result = TOOL_DONE;
 
 	*target = (struct target){ TARGET_TIME, options->seek_to == NULL, options->partition, options->since_ms, { .fd = -1 } };
+	if (options->seek_to != NULL)
+		explain_position(text, options->now_ms);
 	if (options->seek_to != NULL && is_time(text))
 		result = parse_time(target, text, options->now_ms);
 	else if (text != NULL)
