@@ -221,6 +221,16 @@ a_position_that_looks_like_a_time_is_explained() {
 	stop_broker
 }
 
+the_warning_counts_all_added_partitions() {
+	topics='t = 5' begin
+	leaves_files 0 'no position for t/2 and 2 more partitions;' job/follower t --to "@$EPOCHSECONDS"
+	echo 0:9,1:9,3:0 >job/follower
+	leaves_files 0 'no position for t/2 and 1 more partition;' job/follower t --to end
+	echo 0:9,1:9,2:0,3:0 >job/follower
+	leaves_files 0 'no position for t/4;' job/follower t --to end
+	stop_broker
+}
+
 a_time_whose_records_are_removed_gives_a_warning() {
 	begin_with_old_records
 	seek job/follower t --since 4h
@@ -407,6 +417,7 @@ check only_moved_partitions_get_a_fingerprint
 check a_damaged_record_gives_no_fingerprint
 check to_moves_forward_and_back_to_a_time
 check a_position_that_looks_like_a_time_is_explained
+check the_warning_counts_all_added_partitions
 check a_time_whose_records_are_removed_gives_a_warning
 check a_place_that_is_a_time_moves_like_its_offset
 check a_job_keeps_its_own_partitions

@@ -176,14 +176,22 @@ static void
 warn_of_added_partitions(const struct planner *p)
 {
 	bool skips = p->target->kind == TARGET_END || (p->target->kind == TARGET_TIME && !p->target->only_back);
+	int32_t first = -1, more = 0;
 
 	for (int32_t i = 0; i < p->topic->partition_count && skips; i++) {
-		if (target_chooses(p->target, i) && !checkpoint_holds(p->saved, i) && selection_has(p->saved->selection, i)) {
-			tool_say("%s has no position for %s/%d; if its reader takes that partition, it begins at the log start",
-			    p->saved->path, p->topic->name, i);
-			return;
-		}
+		if (!target_chooses(p->target, i) || checkpoint_holds(p->saved, i) || !selection_has(p->saved->selection, i))
+			continue;
+		if (first < 0)
+			first = i;
+		else
+			more++;
 	}
+	if (more > 0)
+		tool_say("%s has no position for %s/%d and %d more partition%s; if its reader takes them, it begins at the log "
+		    "start", p->saved->path, p->topic->name, first, more, tool_plural(more));
+	else if (first >= 0)
+		tool_say("%s has no position for %s/%d; if its reader takes that partition, it begins at the log start",
+		    p->saved->path, p->topic->name, first);
 }
 
 static int
