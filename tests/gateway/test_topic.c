@@ -4,6 +4,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "common/crc32c.h"
 #include "tests/gateway/topic_kit.h"
 #include "tests/kit/admin.h"
 
@@ -46,6 +47,16 @@ START_TEST(each_request_gets_its_answer)
 		ck_assert_int_eq(strstr(web.head, "Stream-Up-To-Date: true") != NULL, row->status < 300);
 	}
 	web_expect_answer("GET /topics/t/records?live=sse", "Last-Event-ID: now\r\n", NULL, 400, "not a position");
+	end_test();
+}
+END_TEST
+
+START_TEST(the_tag_has_the_sum_and_checksum_of_the_position_and_the_count)
+{
+	start_filled(&three);
+	read_topic("last=1", 200);
+	keep_position(&web);
+	expect_text(web.head, format_text("ETag: \"%020d:%08x:2\"\r\n", 5, crc32c(position, strlen(position))));
 	end_test();
 }
 END_TEST
@@ -415,6 +426,7 @@ main(void)
 	TCase *topic = unit_add_case(suite, "topic", 120);
 
 	tcase_add_test(topic, each_request_gets_its_answer);
+	tcase_add_test(topic, the_tag_has_the_sum_and_checksum_of_the_position_and_the_count);
 	tcase_add_test(topic, one_url_gives_the_end_appends_and_reads_an_array);
 	tcase_add_test(topic, a_long_poll_and_a_stream_wait_for_any_partition);
 	tcase_add_loop_test(topic, partitions_with_a_backlog_take_turns, 0, 2);
