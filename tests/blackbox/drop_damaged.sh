@@ -246,6 +246,18 @@ the_result_is_served_and_backed_up() {
 	stop_broker
 }
 
+# the_advice_tells_a_new_log_start_from_a_gap DAMAGE START ADVICE: ADVICE has the word start or gap for each lost range.
+the_advice_tells_a_new_log_start_from_a_gap() {
+	copy_log file
+	eval "$1"
+	has_status 6 "${drop[@]}" >apply.err 2>&1
+	sed -n 's/.*the log then starts .* skip it with a warning.*/start/p; s/.*when a reader waits.*/gap/p' apply.err |
+	    xargs | diff - <(echo "$3")
+	start_broker
+	logbroker topics -o jsonl t | grep -q "\"start\":$2,"
+	stop_broker
+}
+
 parts_keep_their_times_owner_and_mode() {
 	copy_log file
 	start_broker
@@ -372,6 +384,11 @@ row killed 'zero 505' '0-504 511-549'
 row killed 'spoil 413; truncate -s 12050 data/t-0/*400.log' '0-412 414-549'
 check good_records_keep_their_offsets file 'spoil {200..338..2}' "0-199 $(seq 201 2 337 | sed 's/.*/&-&/' | xargs) 339-549"
 check the_result_is_served_and_backed_up
+check the_advice_tells_a_new_log_start_from_a_gap 'rm data/t-0/*{000,200}.log' 400 'start start'
+check the_advice_tells_a_new_log_start_from_a_gap 'truncate -s 100 data/t-0/*000.log' 0 gap
+check the_advice_tells_a_new_log_start_from_a_gap 'spoil 0 2 200' 1 'start gap gap'
+check the_advice_tells_a_new_log_start_from_a_gap 'head -c 20000 /dev/zero | overwrite 0 0; spoil 200' 201 'start start'
+check the_advice_tells_a_new_log_start_from_a_gap 'rm data/t-0/*000.log; spoil 200' 201 'start start'
 check parts_keep_their_times_owner_and_mode
 check a_read_by_time_starts_after_an_earlier_gap
 check a_log_without_checksums_is_refused

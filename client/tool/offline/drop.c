@@ -30,6 +30,7 @@ struct drop {
 	size_t suspect_count, suspect_capacity;
 	struct removal *removals;	/* descending */
 	size_t removal_count, removal_capacity;
+	int64_t first_base;		/* of the oldest segment that has a file */
 };
 
 /* One segment. */
@@ -165,19 +166,25 @@ find_stray_file(const struct plan *p)
 
 /* ---- removals ---- */
 
+/* Returns the base of the first segment from index `at` on that is not missing. */
+static int64_t
+find_present_base(const struct survey *survey, size_t at)
+{
+	while (at < survey->manifest.count && survey->sealed[at] == SURVEY_MISSING)
+		at++;
+	return manifest_base_at(&survey->manifest, at);
+}
+
 /* Returns the first offset after the segment that will be readable. */
 static int64_t
 find_next_offset(const struct drop *d, const struct plan *p)
 {
 	const struct finding *later = d->removal_count > 0 ? &d->removals[d->removal_count - 1].finding : NULL;
-	size_t at = p->at + 1;
 	int64_t next;
 
 	if (p->active)
 		return p->whole.end;
-	while (at < p->survey.manifest.count && p->survey.sealed[at] == SURVEY_MISSING)
-		at++;
-	next = manifest_base_at(&p->survey.manifest, at);
+	next = find_present_base(&p->survey, p->at + 1);
 	return later != NULL && later->offset == next ? MAX(later->resume, next) : next;
 }
 
@@ -233,6 +240,7 @@ follow_plan(struct drop *d, const struct plan *p)
 	size_t before = d->removal_count;
 	int done = 0;
 
+	d->first_base = find_present_base(&p->survey, manifest_seek(&p->survey.manifest, p->survey.manifest.log_start));
 	for (size_t i = p->parts.count + 1; done == 0 && i > 0; i--)
 		done = add_removal(d, p, i - 1);
 	if (done == 0 && d->e->repairing && d->removal_count > before)
@@ -314,16 +322,28 @@ drop_check_result(struct examine *e)
 }
 
 static void
+report_removals(struct drop *d)
+{
+	int64_t log_start = d->first_base;
+
+	for (size_t i = d->removal_count; i > 0; i--) {
+		struct removal *removal = &d->removals[i - 1];
+		struct finding *finding = &removal->finding;
+
+		finding->why = removal->copy;
+		finding->raises_start = finding->offset <= log_start;
+		if (finding->raises_start)
+			log_start = MAX(log_start, finding->resume);
+		examine_report(d->e, finding, removal->base);
+	}
+}
+
+static void
 drop_in_suspects(struct drop *d)
 {
 	for (size_t i = d->suspect_count; i > 0; i--)
 		drop_in_segment(d, d->suspects[i - 1]);
-	for (size_t i = d->removal_count; i > 0; i--) {
-		struct removal *removal = &d->removals[i - 1];
-
-		removal->finding.why = removal->copy;
-		examine_report(d->e, &removal->finding, removal->base);
-	}
+	report_removals(d);
 	if (d->removal_count > 0 && d->e->repairing) {
 		tool_say("%s: damaged records were dropped; keep any backup of this log, and back up to a new directory", d->path);
 		/* An interrupted split looks like an overlap, which would keep repair from accepting other losses. */

@@ -67,6 +67,7 @@ struct finding {
 	int64_t resume;		/* after a gap: the next offset that has a record, or the log end; else 0 */
 	int64_t unnumbered;	/* good records in a dropped range */
 	int64_t earliest_ms, latest_ms;	/* when the dropped records were appended; 0 = unknown */
+	bool raises_start;	/* no record precedes the lost range, so it leaves no gap */
 	bool loses_times;	/* a drop replaces an unusable index */
 	bool dropping;		/* the caller is repair --drop-damaged */
 	bool plain;		/* the log has no checksums */

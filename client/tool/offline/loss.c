@@ -160,6 +160,7 @@ report_gaps(struct examine *e, const struct survey *survey, size_t count, const 
 
 		finding = finding_of_range(FINDING_ACCEPTED, kept ? result->sealed[at].end : entry.base, entry.end);
 		finding.resume = manifest_base_at(result, manifest_seek(result, entry.end));
+		finding.raises_start = finding.resume == result->log_start;
 		if (finding.records > 0)
 			examine_report(e, &finding, entry.base);
 	}
