@@ -228,6 +228,7 @@ the_result_is_served_and_backed_up() {
 	stop_broker
 	spoil 0 213 399 400 549
 	has_status 6 "${drop[@]}" >apply.err 2>&1
+	grep -q 'A single backup needs a new directory. A continuous backup begins a new folder' apply.err
 	(cd data/t-0 && logbroker verify .) >verify.err
 	start_broker
 	logbroker follow --from 399 t/0 2>follow.err &

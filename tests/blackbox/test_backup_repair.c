@@ -6,7 +6,7 @@ static const struct script scripts[] = {
 	    "put 1 15; lb backup b; broker stop; rm data/t-0/$first; lb repair --apply data; broker start\n"
 	    "try lb backup b; try lb backup new; switch b; holds 1 15",
 	    "t/0: start 0, end 15, 0 bytes copied\nexit 8\nt/0: start 10, end 15, 500 bytes copied\nexit 0\nok\n",
-	    "keep any backup of this log, and back up to a new directory" },
+	    "keep any backup of this log. A single backup needs a new directory. A continuous backup begins a new folder" },
 	{ "verify and repair leave a backup alone", SMALL_SEGMENTS
 	    "put 1 25; lb backup b; logbroker verify b b/t-0 | grep -c note; rm b/t-0/*10.log; cp -a b saved\n"
 	    "for p in b b/t-0; do try lb verify $p; grep -c 'this is a backup' out; try lb repair --apply $p; done; "

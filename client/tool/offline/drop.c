@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "client/shared/tool.h"
+#include "client/tool/offline/loss.h"
 #include "client/tool/offline/split.h"
 #include "common/array.h"
 #include "worker/recovery/cut.h"
@@ -345,7 +346,7 @@ drop_in_suspects(struct drop *d)
 		drop_in_segment(d, d->suspects[i - 1]);
 	report_removals(d);
 	if (d->removal_count > 0 && d->e->repairing) {
-		tool_say("%s: damaged records were dropped; keep any backup of this log, and back up to a new directory", d->path);
+		tool_say("%s: damaged records were dropped; " LOSS_BACKUP_ADVICE, d->path);
 		/* An interrupted split looks like an overlap, which would keep repair from accepting other losses. */
 		if (d->e->misplaced)
 			drop_check_result(d->e);

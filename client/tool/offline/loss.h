@@ -7,6 +7,10 @@
 
 #include "client/tool/offline/examine.h"
 
+/* A repaired log has a new identity, so it does not continue its copy. */
+#define LOSS_BACKUP_ADVICE "keep any backup of this log. A single backup needs a new directory. A continuous backup begins a " \
+	"new folder by itself, and needs a new destination only if all its logs were repaired"
+
 /* Returns true if the survey shows a loss in the segments that `e` selects. */
 bool loss_exists(const struct examine *e, const struct survey *survey);
 

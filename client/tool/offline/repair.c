@@ -150,7 +150,7 @@ accept_losses(const struct offline_log *log, struct examine *e)
 			survey.flushed_end = stopped.end;
 		done = loss_accept(e, &survey);
 		if (done == 0)
-			tool_say("%s: the loss was accepted; keep any backup of this log, and back up to a new directory", log->path);
+			tool_say("%s: the loss was accepted; " LOSS_BACKUP_ADVICE, log->path);
 	}
 	if (done == -1) {
 		tool_say("%s: cannot record the loss: %s; check the disk and the permissions, and try again", log->path,
