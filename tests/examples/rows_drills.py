@@ -140,6 +140,42 @@ class Replay(Drill):
             self.check_handled(name, owed=later, done=earlier)
 
 
+class Rename(Drill):
+    """Each kind of position continues under the new name. Some records are unread at the rename."""
+
+    consumers = {name: CONSUMERS[name] for name in ("mailer", "forward/events.pos")} | {
+        "billing": ['env PYTHONPATH="$TOP/client/python" python3 -Bu billing.py']}
+
+    def begin(self, case: Case) -> None:
+        super().begin(case)
+        Path("/var/lib/forward").mkdir()
+        done = self.append(5)
+        self.start_consumers()
+        self.await_records(done)
+        self.end_consumers(signal.SIGTERM)
+        unread = self.append(5)
+        type_commands("convert")
+        case.broker.signal_all(signal.SIGTERM)
+        case.broker.await_end()
+        type_commands("example")
+        run("sed", "-i", "s/orders/sales/g", "broker.ini", "mailer.py", "billing.py")
+        self.consumers = {name: [line.replace("orders", "sales") for line in lines] for name, lines in self.consumers.items()}
+        case.broker.start()
+        self.start_consumers()
+        self.await_records(unread)
+        for name in self.consumers:
+            self.check_handled(name, owed=unread, done=done)
+
+
+BILLING = """import signal, logbroker
+follower = logbroker.Topic("http://localhost:9094/topics/orders").follow(file="billing.position")
+signal.signal(signal.SIGTERM, lambda *_: follower.stop())
+for batch in follower:
+    for record in batch:
+        print(record.data.decode())
+"""
+
+
 class LostMachine(Drill):
     """The backups run while records arrive and the consumers work."""
 
@@ -410,6 +446,9 @@ ROWS = [
         partitions=1, ini="[topics]\ncopy = 1"),
     Row("replay", Session(OPERATIONS, "orders \\\n    --since"), Replay(), expect(drill=SURVIVES), files=dict(PROGRAMS),
         edits=PROGRAM_EDITS | {"'2026-01-31 14:00'": '"$TIME" --apply'}, topic="orders", partitions=6, needs=("node",)),
+    Row("rename", Commands(OPERATIONS, "mv -T orders"), Rename(), expect(drill=SURVIVES),
+        files={"convert": Commands(OPERATIONS, "plain=$(curl"), "mailer.py": PROGRAMS["mailer.py"], "billing.py": BILLING},
+        edits={"/var/lib/logbroker": "disk/data", "/srv/job/pos": "/var/lib/forward/events.pos"}, topic="orders", partitions=2),
     Row("lost-machine", BACKUP, LostMachine(), expect(drill=SURVIVES), files=PROGRAMS | {"restore": RESTORE},
         edits=PROGRAM_EDITS | BACKUP_EDITS | {"mailer forward": "mailer forward audit"},
         topic="orders", partitions=6, needs=("node",)),
