@@ -80,7 +80,9 @@ func (d *directory) load() error {
 		return d.damaged()
 	}
 	if words[1] != d.topic {
-		return fmt.Errorf("%s belongs to the topic %s; give each topic its own directory", d.join("topic"), words[1])
+		return fmt.Errorf("%s belongs to the topic %s; if that topic was renamed, "+
+			`see "Rename a topic" in logbroker-operations(7); otherwise give each topic its own directory`,
+			d.join("topic"), words[1])
 	}
 	d.count, err = strconv.Atoi(words[2])
 	return err

@@ -186,7 +186,8 @@ take_topic(struct checkpoint *checkpoint, const struct line *line, const char *w
 	if (strncmp(line->text, "topic ", strlen("topic ")) != 0 || !lb_topic_name_valid(name))
 		return say_wrong(checkpoint, line, "expected 'topic NAME'");
 	if (wanted != NULL && strcmp(wanted, name) != 0) {
-		tool_say("%s is a checkpoint of the topic %s, not of %s", checkpoint->path, name, wanted);
+		tool_say("%s is a checkpoint of the topic %s, not of %s; if that topic was renamed, see \"Rename a topic\" in "
+		    "logbroker-operations(7); otherwise give each topic its own checkpoint", checkpoint->path, name, wanted);
 		return TOOL_USAGE;
 	}
 	memcpy(checkpoint->topic, name, strlen(name) + 1);

@@ -363,7 +363,8 @@ def a_standby_follows_a_replaced_file_and_the_old_holder_handles_no_more(scene: 
 def a_wrong_file_is_named_and_kept(scene: Scene) -> None:
     catch_up(scene.topic)
     Job(scene.open(name="other")).run.fails(
-        "Error", saying=f"{TOPIC} belongs to the topic events; give each topic its own directory")
+        "Error", saying=f"{TOPIC} belongs to the topic events; if that topic was renamed, "
+        'see "Rename a topic" in logbroker-operations(7); otherwise give each topic its own directory')
     scene.fill(["a"])
     advice = "restore it, or write the next offset into it"
     for content in b"", bytes(SAVE_BYTES), b"-1\n", b"1.5\n", b"0,1:0\n", b"1:1\n", b"now\n", b"\xff\n", "\u0661".encode():

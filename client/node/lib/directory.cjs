@@ -33,8 +33,8 @@ class Directory {
 				+ "write the topic's name and the number of partition files into it");
 		}
 		if (topic !== this.#topic) {
-			throw new LogbrokerError(`${this.topicFile} belongs to the topic ${topic}; `
-				+ "give each topic its own directory");
+			throw new LogbrokerError(`${this.topicFile} belongs to the topic ${topic}; if that topic was renamed, `
+				+ 'see "Rename a topic" in logbroker-operations(7); otherwise give each topic its own directory');
 		}
 		this.#wasSeen = true;
 		return Number(count);

@@ -120,7 +120,10 @@ class Directory:
         if not found:
             raise Error(f"{path} is missing or damaged; write the topic's name and the number of partition files into it")
         if found[1] != self._topic:
-            raise Error(f"{path} belongs to the topic {found[1]}; give each topic its own directory")
+            raise Error(
+                f"{path} belongs to the topic {found[1]}; if that topic was renamed, "
+                'see "Rename a topic" in logbroker-operations(7); otherwise give each topic its own directory'
+            )
         self._was_seen = True
         return int(found[2])
 
