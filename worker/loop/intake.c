@@ -94,7 +94,7 @@ execute_one(struct conn *conn, const uint8_t *p, size_t left)
 {
 	struct worker *worker = conn_worker(conn);
 	int32_t length = bytes_get_i32(p);
-	int32_t group;
+	int32_t group = -1;
 
 	if (length < 1 || length > worker->max_frame_bytes) {
 		refuse_length(conn, p);
