@@ -275,3 +275,43 @@ def test_a_dict_of_records_causes_a_warning_unless_it_has_keys() -> None:
         assert len(warnings) == 5, warnings
         assert [record.data for record in topic.read(timeout=60)] == [b"a"] * 8
     """)
+
+
+def test_an_interrupt_at_any_bytecode_loses_no_turn_and_wakes_the_next_append() -> None:
+    run("""
+        import itertools
+
+        def append_with_interrupt(steps, running, is_refused):
+            '''Return True if the interrupt came. `running` other appends have turns, and one more joins the line meanwhile.'''
+            others = [threading.Lock() for _ in range(running)]
+            line = topic._turns._lines[os.getpid()] = others[:]
+            async def request(*_):
+                others.append(threading.Lock())
+                others[-1].acquire()
+                line.append(others[-1])
+                if is_refused:
+                    raise logbroker.Refused("no")
+                return True
+            def trace(frame, event, _):
+                nonlocal steps
+                frame.f_trace_opcodes = True
+                steps -= event == "opcode"
+                if steps < 0:
+                    raise KeyboardInterrupt
+                return None if frame.f_code is request.__code__ else trace
+            topic._gateway.request = request
+            sys._getframe().f_trace_opcodes = True  # Python 3.12 needs this before settrace.
+            try:
+                sys.settrace(trace)
+                topic.append_many(["a"], timeout=0)
+            except (KeyboardInterrupt, logbroker.Error):
+                pass
+            finally:
+                sys.settrace(None)
+            assert line == others, "the append has kept its turn"
+            assert not any(ticket.locked() for ticket in line), "the next append still sleeps"
+            return steps < 0
+
+        for running, is_refused in (31, False), (31, True), (32, False):
+            assert next(steps for steps in itertools.count() if not append_with_interrupt(steps, running, is_refused)) > 100
+    """)
