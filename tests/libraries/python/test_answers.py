@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 
 import logbroker
-from logbroker._answer import Answer, Malformed, parse_answer
+from logbroker._answer import Answer, Malformed, parse_acknowledgement, parse_answer
 
 SEED = int(os.environ.get("LOGBROKER_TEST_SEED", time.time_ns() % 10**9))
 SCALE = int(os.environ.get("LOGBROKER_TEST_SCALE", "1"))
@@ -86,6 +86,17 @@ def test_a_damaged_answer_raises_only_malformed() -> None:
             except Malformed:
                 refused += 1
         assert refused > 100
+
+
+def test_the_shortcut_for_an_acknowledgement_agrees_with_the_parser() -> None:
+    assert parse_acknowledgement(STORED)
+    with seeded() as chance:
+        for _ in range(2000 * SCALE):
+            data = chance.choice([STORED, STORED * 2, make_answer(chance)[0]])
+            piece = chance.choice([data, damage(chance, data), split(chance, data)[0]])
+            if short := parse_acknowledgement(piece):
+                answer, rest = parse([piece])
+                assert answer and (vars(answer), rest) == (vars(short), b""), piece
 
 
 def test_sizes_are_limited_and_a_success_needs_a_length() -> None:

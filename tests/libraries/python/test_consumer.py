@@ -194,7 +194,7 @@ def test_a_disabled_logger_hides_no_lost_records() -> None:
     warnings = run("""
         import logging.config
         def lose(directory, topic=topic):
-            topic._gateway.warn_of_skip(logbroker._answer.Answer("HTTP/1.1 200 OK\\r\\nLogbroker-Skipped: 777\\r\\n"))
+            topic._gateway.warn_of_skip(logbroker._answer.Answer("HTTP/1.1 200 OK\\r\\nLogbroker-Skipped: 777\\r\\n", 200))
             topic.consumer(directory, since="now", until="now").run(print)
             with open(f"{directory}/0", "w") as file:
                 file.write(f"@{int(time.time()) + 9999}")
