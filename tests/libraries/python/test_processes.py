@@ -289,3 +289,30 @@ def test_a_connection_that_a_stopping_gateway_might_close_is_not_reused() -> Non
         topic.append("b", timeout=60)
         assert len(opened) >= 2
     """)
+
+
+def test_a_thread_keeps_reading_in_asyncio_after_the_main_thread_has_ended() -> None:
+    records, _ = run("""
+        later = logbroker.AsyncTopic(url)
+        async def work():
+            await later.append("a", timeout=60)
+            await later.consumer("places", until="now").run(lambda record: later.append("consumed", timeout=60))
+            async for batch in later.follow("pos", until="now"):
+                await later.append("followed", timeout=60)
+        threading.Thread(target=lambda: (threading.main_thread().join(), asyncio.run(work()))).start()
+    """)
+    assert records == ["a", "consumed", "followed"]
+
+
+def test_a_follower_in_asyncio_saves_when_no_thread_can_start() -> None:
+    run("""
+        def refuse(_):
+            raise RuntimeError("can't create new thread at interpreter shutdown")
+        async def work():
+            async for batch in logbroker.AsyncTopic(url).follow("pos", until="now"):
+                pass
+            assert open("pos").read() == batch.position + "\\n"
+        topic.append("a", timeout=60)
+        threading.Thread.start = refuse
+        asyncio.run(work())
+    """)
