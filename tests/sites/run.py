@@ -8,7 +8,7 @@ Each site has a home page, and a view that appends the request's body with the l
   * A stored record is in the log once, at its place. After Unavailable or Refused it is not there, and otherwise at most once.
   * Only the errors in MISHAPS occur.
 
-It prints a table of the outcomes.
+It prints a table of the outcomes. The name "uwsgi" chooses the checks of uwsgi_settings.py, which need no mishap.
 """
 
 import json
@@ -25,6 +25,7 @@ from typing import NamedTuple
 
 from case import Failure, is_listening, run, wait_for
 from manager import ManagedBroker
+from uwsgi_settings import check_uwsgi
 from visitors import VISITORS, Site, Visit
 
 APPEND_SECONDS = 5  # the libraries' default timeout
@@ -185,14 +186,18 @@ def play_mishaps(broker: ManagedBroker, names: list[str]) -> dict[str, list[str]
 
 
 def main() -> int:
-    if unknown := set(sys.argv[1:]) - set(MISHAPS):
-        sys.exit(f"run.py: unknown mishap '{unknown.pop()}' (known: {', '.join(MISHAPS)})")
+    known = [*MISHAPS, "uwsgi"]
+    chosen = sys.argv[1:] or known
+    if unknown := set(chosen) - set(known):
+        sys.exit(f"run.py: unknown mishap '{unknown.pop()}' (known: {', '.join(known)})")
     os.setsid()  # Linux shares the processors between sessions.
     run("ip", "link", "set", "lo", "up")
     broker = ManagedBroker(INI)
     try:
         broker.start()
-        faults = play_mishaps(broker, [name for name in MISHAPS if name in sys.argv[1:] or len(sys.argv) == 1])
+        faults = check_uwsgi(broker) if "uwsgi" in chosen else {}
+        if names := [name for name in MISHAPS if name in chosen]:
+            faults |= play_mishaps(broker, names)
     except Failure as failure:
         faults = {"run": [f"{failure}\n{broker.log()[-3000:]}"]}
     failed = {check: found for check, found in faults.items() if found}

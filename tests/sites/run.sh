@@ -1,6 +1,6 @@
 #!/bin/bash
 # Serves five web sites through restarts and outages of their broker; run.py has the rules. It installs the servers into
-# BUILD/../sites, and needs root or user namespaces.
+# BUILD/../sites, and needs Debian's uwsgi_python3, and root or user namespaces.
 #
 #   tests/sites/run.sh BUILD [MISHAP...]    by default all mishaps, in about three minutes
 set -eu

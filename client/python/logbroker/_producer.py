@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -20,6 +21,10 @@ EXIT_SECONDS = 5
 
 _CLOSED = "the producer is closed"
 _DROPPED = "; dropped one record"
+_NO_THREADS = "uWSGI runs without threads, so the producer's records wait for flush, a later request or the stop"
+_LOST_THREAD = "uWSGI forked while the producer was sending records, so this worker may hang at its stop"
+
+_uwsgi_warnings: set[str] = set()  # Each comes once in a process, because a program may make a producer for each request.
 
 
 class _Batch:
@@ -51,6 +56,7 @@ class Producer:
         self._buffer_bytes = buffer_bytes
         self._end_reason = ""
         self._is_closing = False
+        self._is_in_block = False
         self._after_fork()
         watch_forks(self)
 
@@ -73,6 +79,25 @@ class Producer:
         self._pid = os.getpid()
         self._get_ident = threading.get_ident
 
+    def _after_bare_fork(self) -> None:
+        """A server in C may fork without Python's hooks."""
+        had_thread = self._sender is not None  # At exit, Python will wait for that thread, which only the parent has.
+        self._after_fork()
+        if had_thread and "uwsgi" in sys.modules:
+            self._warn_of_uwsgi(_LOST_THREAD)
+
+    def _prepare_first_send(self) -> None:
+        if self._get_ident is not threading.get_ident:  # gevent has patched since the lock was made.
+            self._after_fork()
+        # Without threads, uWSGI holds the GIL between requests. That does no harm to a `with` block, whose end flushes.
+        if not getattr(sys.modules.get("uwsgi"), "has_threads", True) and not self._is_in_block:
+            self._warn_of_uwsgi(_NO_THREADS)
+
+    def _warn_of_uwsgi(self, trouble: str) -> None:
+        if trouble not in _uwsgi_warnings:
+            _uwsgi_warnings.add(trouble)
+            self._gateway.warn(f"{self._gateway.name}: {trouble}; start uWSGI with --enable-threads --lazy-apps")
+
     def send(self, record: Data, *, key: Data | None = None, timeout: float | None = 5) -> None:
         """Queue a record. If the buffer stays full, raise Unavailable; this record is then not queued.
 
@@ -83,10 +108,10 @@ class Producer:
         """
         framed = frame_record(record) if key is None else frame_pair(key, record)
         size = len(framed)
-        if self._pid != os.getpid():  # A server in C may fork without Python's hooks.
-            self._after_fork()
-        elif not self._queued and self._get_ident is not threading.get_ident:  # gevent has patched since the lock was made.
-            self._after_fork()
+        if self._pid != os.getpid():
+            self._after_bare_fork()
+        if not self._queued:
+            self._prepare_first_send()
         with self._lock:
             # With room for all, a send does not join the line, which would then cost a thread switch for each record.
             if self._bytes + size + (sum(self._line.values()) if self._line else 0) > self._buffer_bytes:
@@ -116,7 +141,7 @@ class Producer:
             timeout: Seconds until it raises OutcomeUnknown; the records then stay queued. None waits without end.
         """
         if self._pid != os.getpid():
-            self._after_fork()
+            self._after_bare_fork()
         with self._lock:
             goal = self._queued
             self._wait(lambda: self._settled >= goal, timeout)
@@ -148,6 +173,7 @@ class Producer:
                 self._gateway.warn(f"{self._gateway.name}: {lost} records may not be stored: {cause}", print_loss)
 
     def __enter__(self) -> Producer:
+        self._is_in_block = True
         return self
 
     def __exit__(self, *_error: object) -> None:

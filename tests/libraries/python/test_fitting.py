@@ -315,3 +315,38 @@ def test_an_interrupt_at_any_bytecode_loses_no_turn_and_wakes_the_next_append() 
         for running, is_refused in (31, False), (31, True), (32, False):
             assert next(steps for steps in itertools.count() if not append_with_interrupt(steps, running, is_refused)) > 100
     """)
+
+
+def test_a_producer_warns_once_if_uwsgi_runs_no_threads() -> None:
+    run("""
+        import types
+        warnings = []
+        watched = logbroker.Topic(url, warn=warnings.append)
+        sys.modules["uwsgi"] = uwsgi = types.SimpleNamespace(has_threads=1)
+        watched.producer().send("with threads")
+        uwsgi.has_threads = 0
+        watched.append("needs no thread", timeout=60)
+        with watched.producer() as producer:
+            producer.send("the block waits for it")
+            producer.flush(timeout=60)
+        assert not warnings, warnings
+        for producer in watched.producer(), watched.producer():
+            producer.send("waits")
+        assert len(warnings) == 1 and "--enable-threads --lazy-apps" in warnings[0], warnings
+    """)
+
+
+def test_a_producer_warns_if_uwsgi_has_forked_while_its_thread_ran() -> None:
+    run("""
+        import types
+        warnings = []
+        sys.modules["uwsgi"] = types.SimpleNamespace(has_threads=1)
+        idle, busy = (logbroker.Topic(silent_url, warn=warnings.append).producer() for _ in range(2))
+        busy.send("at import")
+        os.getpid = lambda: 1  # uWSGI forks without Python's hooks.
+        idle.send("in a view")
+        assert not warnings, warnings
+        busy.send("in a view")
+        assert len(warnings) == 1 and "--enable-threads --lazy-apps" in warnings[0], warnings
+        os._exit(0)
+    """)
