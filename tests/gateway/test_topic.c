@@ -34,7 +34,7 @@ static const struct request_row {
 	{ "records?last=-1", 400, "number of records" },
 	{ "records?last=1&since=1h", 400, "leave one out" },
 	{ "records?offset=00000000000000000003", 400, "not a position" },
-	{ "records?offset=00000000000000000003", 400, "renamed, see \"Rename a topic\" in logbroker-operations(7)" },
+	{ "records?offset=00000000000000000003", 400, "renamed, follow the recipe in logbroker-operations(7)" },
 	{ "records?offset=%33", 400, "'3' is not a position" },
 	{ "records?live=sse&lastEventId=7", 400, "not a position" },
 	{ "records/0", 404, "/topics/TOPIC/records" },
