@@ -100,8 +100,8 @@ command_warn_of_unread(int input_fd, const struct lb_batch *batch, int64_t count
 	if (read_bytes <= 0 || fstat(input_fd, &input) != 0 || read_bytes >= input.st_size)
 		return false;
 	tool_say("warning: %s/%d: the command of --exec read only %" PRId64 " of %" PRId64 " bytes, but offsets %" PRId64 " to "
-	    "%" PRId64 " count as read; the command must read the whole batch; logbroker consume -h shows a loop that runs a job "
-	    "for each record; this warning appears only once", batch->topic, batch->partition, read_bytes, (int64_t)input.st_size,
+	    "%" PRId64 " count as read. Later batches can lose records too, without a warning. logbroker consume -h shows a loop "
+	    "that runs a job for each record", batch->topic, batch->partition, read_bytes, (int64_t)input.st_size,
 	    batch->base_offset, batch->base_offset + count - 1);
 	return true;
 }

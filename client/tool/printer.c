@@ -126,6 +126,18 @@ write_batch(struct printer *printer, const struct lb_batch *batch)
 	return output_flush(printer->output) == 0;
 }
 
+static void
+warn_of_unread(struct printer *printer, const struct lb_batch *batch)
+{
+	if (printer->unread_said || !command_warn_of_unread(printer->output->fd, batch, printer->written))
+		return;
+	printer->unread_said = true;
+	if (printer->options->checkpoint != NULL)
+		tool_say("to repeat these records, stop this reader and run %s %s/%d --to %" PRId64,
+		    verb_format_seek(printer->options, printer->options->checkpoint), batch->topic, batch->partition,
+		    batch->base_offset);
+}
+
 /*
  * The command inherits standard output. The removal of that file is an error only if the command has written results to it.
  * If the file is also standard error, we assume that it holds only messages.
@@ -138,8 +150,8 @@ run_command(struct printer *printer, const struct lb_batch *batch)
 
 	fstat(STDOUT_FILENO, &before);
 	result = command_run(printer->options->exec, printer->output->fd, batch, printer->written, &printer->descriptors);
-	if (result == TOOL_DONE && !printer->unread_said)
-		printer->unread_said = command_warn_of_unread(printer->output->fd, batch, printer->written);
+	if (result == TOOL_DONE)
+		warn_of_unread(printer, batch);
 	if (result == TOOL_COMMAND && printer->options->checkpoint != NULL)
 		tool_say("the next run repeats these records; to skip them, run %s %s/%d --to %" PRId64,
 		    verb_format_seek(printer->options, printer->options->checkpoint), batch->topic, batch->partition,

@@ -34,8 +34,8 @@ static const struct script scripts[] = {
 	{ "a command that reads only a part causes one warning, and its batches count as read",
 	    "seq 7 | logbroker produce t\n"
 	    "logbroker consume --checkpoint cp --max-bytes 27 --exec 'read n; echo $n' t 2>err; echo exit $?; positions\n"
-	    "grep -c warning err; cat err >&2",
-	    "1\n4\n7\nexit 0\n7\n1\n", "t/0: the command of --exec read only 2 of 6 bytes, but offsets 0 to 2 count as read" },
+	    "grep -c warning err; grep -c 'stop this reader and run logbroker seek .* t/0 --to 0$' err; cat err >&2",
+	    "1\n4\n7\nexit 0\n7\n1\n1\n", "t/0: the command of --exec read only 2 of 6 bytes, but offsets 0 to 2 count as read" },
 	{ "the warning also sees other framings, and a command that seeks back",
 	    "seq 7 | logbroker produce t\n"
 	    "warns() { logbroker consume t \"$@\" 2>&1 | grep -c 'read only'; }\n"

@@ -21,7 +21,7 @@ EXIT_SECONDS = 5
 
 _CLOSED = "the producer is closed"
 _DROPPED = "; dropped one record"
-_NO_THREADS = "uWSGI runs without threads, so the producer's records wait for flush, a later request or the stop"
+_NO_THREADS = "uWSGI runs without threads, so the producer's records wait for flush(), a later request or the stop"
 _LOST_THREAD = "uWSGI forked while the producer was sending records, so this worker may hang at its stop"
 
 _uwsgi_warnings: set[str] = set()  # Each comes once in a process, because a program may make a producer for each request.

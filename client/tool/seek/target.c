@@ -112,8 +112,8 @@ explain_position(const char *text, int64_t now_ms)
 	int64_t offset = *rest == ':' ? number_parse(rest + 1, INT64_MAX) : -1;
 
 	if (partition >= 0 && offset >= 0 && moment_parse(text, now_ms, MOMENT_EARLIER) != MOMENT_INVALID)
-		tool_say("--to %s means partition %d, offset %d; a time needs its date, such as 2027-01-31T14:05", text,
-		    (int)partition, (int)offset);
+		tool_say("--to %s means partition %d, offset %d; a time needs its date, such as 2027-01-31T14:05, or --since",
+		    text, (int)partition, (int)offset);
 }
 
 /* --times rounds up, so a printed time can be a second ahead. */
