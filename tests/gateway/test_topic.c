@@ -55,9 +55,10 @@ END_TEST
 START_TEST(the_tag_has_the_sum_and_checksum_of_the_position_and_the_count)
 {
 	start_filled(&three);
-	read_topic("last=1", 200);
+	append_text(1, "0\n1\n2\n3\n4\n5\n6\n7\n8\n9\n");
+	read_topic("last=9", 200);
 	keep_position(&web);
-	expect_text(web.head, format_text("ETag: \"%020d:%08x:2\"\r\n", 5, crc32c(position, strlen(position))));
+	expect_text(web.head, format_text("ETag: \"%020d:%08x:14\"\r\n", 15, crc32c(position, strlen(position))));
 	end_test();
 }
 END_TEST
