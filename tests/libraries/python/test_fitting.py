@@ -135,6 +135,27 @@ def test_a_cancelled_follower_keeps_its_lock_until_the_save_has_ended() -> None:
     """)
 
 
+def test_an_interrupt_in_asyncio_waits_for_the_running_save() -> None:
+    run("""
+        saved = []
+        async def work():
+            call = logbroker._waiting.AsyncWaiter().call(lambda: (time.sleep(0.2), saved.append(True)))
+            call.send(None)
+            fail(KeyboardInterrupt, call.throw, KeyboardInterrupt())
+            assert saved, "the caller could release its lock during the save"
+        asyncio.run(work())
+    """)
+
+
+def test_the_shortcut_for_a_plain_key_agrees_with_quote() -> None:
+    run("""
+        from urllib.parse import quote
+        for byte in range(256):
+            for key in b"%c" % byte, b"a%cz" % byte:
+                assert logbroker._topic._quote_key(key) == quote(key, ""), key
+    """)
+
+
 def test_lookups_and_saves_do_not_need_the_programs_pool() -> None:
     run("""
         async def work():
