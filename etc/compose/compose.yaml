@@ -40,7 +40,7 @@ services:
     profiles: [restore]
 
   # Compose stops the consumers, then the broker, then the backup. So the last round has all positions and all records.
-  # That needs images after 1.12.0, so run "docker compose build" before you use this file.
+  # That needs images of 1.13.0 or later, so run "docker compose build" before you use this file.
   backup:
     <<: *with-keys
     command: [sh, /steps.sh, backup]

@@ -5,7 +5,7 @@ const { REWIND_ADVICE, LogbrokerError, OutcomeUnknown, Refused, Unavailable, des
 const { Pool } = require("./pool.cjs");
 const { Server } = require("./server.cjs");
 
-const VERSION = "1.12.0";
+const VERSION = "1.13.0";
 const WARNING_MS = 10_000;
 const FIRST_PAUSE_MS = 50;
 const OWN_404 = /unknown topic '|has no partition|has no such topic/; // A gateway of 1.3.0 sends no Logbroker-Version.
