@@ -72,6 +72,13 @@ pack_put(struct pack *pack, const struct pack_entry *entry)
 	encode_entry(pack, entry);
 }
 
+void
+pack_put_text(struct pack *pack, enum pack_kind kind, const char *text)
+{
+	if (text != NULL && text[0] != '\0')
+		pack_put(pack, &(struct pack_entry){ kind, text, strnlen(text, PACK_PAYLOAD_MAX_BYTES), { 0 } });
+}
+
 int
 pack_finish(struct pack *pack, const char *name)
 {

@@ -38,6 +38,8 @@ struct pack {
 };
 
 void pack_put(struct pack *pack, const struct pack_entry *entry);
+/* Leaves out a text that is NULL or empty, and cuts one that is too long. */
+void pack_put_text(struct pack *pack, enum pack_kind kind, const char *text);
 
 /* Ends and flushes the file, and renames it. Does not flush the directory. Returns 0, or -1 with errno and no file. */
 int pack_finish(struct pack *pack, const char *name);

@@ -331,13 +331,6 @@ rebuild_finish(struct rebuild *r, struct catalog *catalog)
 
 /* ---- keeping ---- */
 
-static void
-pack_lines(struct pack *pack, enum pack_kind kind, const char *lines)
-{
-	if (lines != NULL)
-		pack_put(pack, &(struct pack_entry){ kind, lines, strlen(lines), { 0 } });
-}
-
 /* Notes the size and the sum of a file of r->directory. */
 static int
 sum_file(const struct rebuild *r, struct catalog_file *file)
@@ -380,8 +373,8 @@ rebuild_keep(struct rebuild *r, struct catalog *catalog, const char *piece)
 			return TOOL_INTERNAL;
 	fileset_pack_changes(&packed, &r->files, &pack);
 	fileset_clear(&packed);
-	pack_lines(&pack, PACK_LACKS, r->lacks);
-	pack_lines(&pack, PACK_NOTICES, r->notices);
+	pack_put_text(&pack, PACK_LACKS, r->lacks);
+	pack_put_text(&pack, PACK_NOTICES, r->notices);
 	if (pack_finish(&pack, piece) == -1)
 		return folder_fail(stage, "write", piece);
 	return stored_flush(stage, catalog, STORED_IN_DATA) == TOOL_DONE ? catalog_write(catalog, stage) : TOOL_INTERNAL;
