@@ -74,6 +74,12 @@ tool_mute(bool mute)
 	muted = mute;
 }
 
+bool
+tool_is_muted(void)
+{
+	return muted;
+}
+
 void
 tool_mask_controls(char *text)
 {

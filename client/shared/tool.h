@@ -30,6 +30,7 @@ extern const char *tool_name;	/* the prefix of messages; "logbroker" unless main
 void tool_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Turns tool_say off or on, for a program that retries what it has reported as failed. */
 void tool_mute(bool mute);
+bool tool_is_muted(void);
 /* Shows a line on stderr if that is a terminal, a few times a second at most. The next line or message replaces it. */
 void tool_show_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void tool_clear_progress(void);

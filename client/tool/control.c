@@ -259,9 +259,11 @@ control_ask(const struct options *options, const char *method, const char *path,
 	static bool checked;
 	int result = TOOL_DONE;
 
-	if (!checked && options->control_default && options->address_inherited)
-		result = check_broker(options, answer);
-	checked = true;
+	if (!checked && !tool_is_muted()) {
+		checked = true;
+		if (options->control_default && options->address_inherited)
+			result = check_broker(options, answer);
+	}
 	if (result != TOOL_DONE)
 		control_free(answer);
 	return result == TOOL_DONE ? exchange(options, method, path, json, answer) : result;

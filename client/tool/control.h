@@ -20,7 +20,7 @@ struct control_answer {
 /*
  * Asks at options->control. Returns TOOL_DONE: the answer is there, whatever its status is; or the exit code, and what has
  * failed has been said. `answer` is zeros or an earlier one; it is freed by control_free.
- * The first call also reports a default socket that belongs to another broker than LOGBROKER_ADDR.
+ * The first call that is not muted also reports a default socket that belongs to another broker than LOGBROKER_ADDR.
  */
 int control_ask(const struct options *options, const char *method, const char *path, bool json,
     struct control_answer *answer);

@@ -50,6 +50,17 @@ each_verb_names_the_broker_once() {
 	stop_broker
 }
 
+# Its first request is a silent one.
+the_continuous_backup_names_the_broker_once() {
+	start_service 127.0.0.1:9092
+	LOGBROKER_ADDR=:9093 logbroker backup --continuous --state state "$PWD/pieces" 2>tool.err &
+	await compgen -G 'pieces/*/*/*.point' >/dev/null
+	kill $!
+	wait $!
+	stop_broker
+	[ "$(grep -c "goes to the broker at .*$control" tool.err || :)" = 1 ]
+}
+
 trim_at_a_terminal_needs_the_socket() {
 	local status=0
 	start_service 127.0.0.1:9092
@@ -73,6 +84,7 @@ if [ "${1:-}" = isolated ]; then
 	check addresses_are_compared '[::]:9092' '[::1] [::]:9092' '127.0.0.1 [::1]:9093'
 	check addresses_are_compared unix:HERE/sock './sock unix:./link/sock' './other localhost unix:@sock'
 	check each_verb_names_the_broker_once
+	[ "${WITH_ZSTD:-}" = no ] || check the_continuous_backup_names_the_broker_once
 	check trim_at_a_terminal_needs_the_socket
 else
 	skip "no namespaces" default_control
