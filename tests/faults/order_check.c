@@ -797,6 +797,9 @@ begin_send(struct check *check, const struct order_call *call)
 	order_descriptor(&at, socket);
 	if (call->result <= 0 && !call->unknown)
 		return;
+	/* A process that is killed while strace holds it before the call sends nothing, and strace cannot read its buffer. */
+	if (call->unknown && *at != '"')
+		return;
 	if (!order_bytes(&at, &bytes))
 		wrong(check, "strace has cut an answer short");
 	send_bytes(check, socket, bytes.data, call->unknown ? bytes.length : (size_t)call->result);
