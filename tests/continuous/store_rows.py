@@ -271,13 +271,15 @@ def an_idle_writer_makes_no_request_between_its_hourly_points(site: Site) -> Non
 
 @row(BOTH)
 def the_ordinary_load_costs_at_most_a_tenth_more_than_its_uploads(site: Site) -> None:
-    pieces = 50
     writer = start_writer(site)
     site.store.requests.clear()
     began = site.clock.read()
-    site.send(writer, pieces)
-    counts = site.store.count_requests()
-    print(f"| {pieces} pieces in {site.clock.read() - began:.0f} s: requests {dict(sorted(counts.items()))}")
+    site.send(writer, 50)
+    writer.await_nap()
+    counts, seconds = site.store.count_requests(), site.clock.read() - began
+    pieces = len(site.list_pieces()) - 1  # On a busy machine, a further round may pass and send an index.
+    print(f"| {pieces} pieces in {seconds:.0f} s: requests {dict(sorted(counts.items()))}")
+    assert 50 <= pieces <= round(seconds / 10), "a round of 10 s has sent more than one piece"
     upload_requests = 3 if site.encrypts else 1  # crypt asks twice whether its path is a file
     assert counts["put"] == pieces and counts.total() <= 1.1 * pieces * upload_requests
 
