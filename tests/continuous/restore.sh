@@ -85,7 +85,7 @@ at_undoes_a_mistaken_trim() {
 at_takes_a_printed_time_or_a_piece() {
 	write_three_points
 	restores 1 15 --at "$(time_of "${points[1]}")"
-	restores 1 5 --at "$(($(date -d "$(time_of "${points[1]}")" +%s%3N) - 1))"
+	restores 1 5 --at "$(($(date -d "$(time_of "${points[1]}")" +%s%N) / 1000000 - 1))"
 	restores 1 15 --at "${points[1]##*/}"
 	restores 1 25 --at tomorrow
 	restore 8 --at 2d

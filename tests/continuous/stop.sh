@@ -15,7 +15,7 @@ ends_with_everything() {
 	local stop
 	writer_exits 0
 	stop=$(stat -c %.3Y data/worker-*.stopped | sort | tail -n 1)
-	has_logged "all records up to $(date -u -d "@$stop" +%FT%T.%3NZ), when the broker stopped$"
+	has_logged "all records up to $(date -u -d "@$stop" +%FT%T).${stop#*.}Z, when the broker stopped$"
 	folders_are 1
 }
 

@@ -130,9 +130,9 @@ timestamps_are_those_of_the_append_and_never_earlier() {
 	local before after stamp
 	command -v kcat >/dev/null || { skip 'no kcat' "${FUNCNAME[0]}"; return; }
 	start_both 1
-	before=$(date +%s%3N)
+	before=$(($(date +%s%N) / 1000000))
 	echo 1 | append 0
-	after=$(date +%s%3N)
+	after=$(($(date +%s%N) / 1000000))
 	sleep 1.5	# with the mirror's start, this exceeds the tolerance
 	start_mirror t
 	await_copy
