@@ -117,7 +117,8 @@ an_empty_machine_is_refused_if_the_disk_is_mounted_late() {
 	logs 'is unavailable'
 	mv away disk
 	[ "$1" = before ] || start_broker
-	stop_writer 8
+	kill "$writer" 2>/dev/null || :	# the start of the broker begins a round, which may have ended the writer
+	writer_exits 8
 	restores 1 15
 }
 
