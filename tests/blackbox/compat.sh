@@ -151,7 +151,7 @@ serves_all_records() {
 }
 
 # cut_power PROGRAMS: leaves a data directory in cut, in which only the journals have the last record of each partition. A worker
-# empties a journal after two seconds, which can spoil the attempt. Then these programs lack records too, and it fails.
+# empties a journal after some seconds, which can spoil the attempt. Then these programs lack records too, and it fails.
 cut_power() {
 	local name
 	rm -rf data cut flushed
@@ -179,6 +179,23 @@ journals_survive_another_version() {
 	[ "$(grep -c ^last expected)" -eq $((4 * ($# - 2))) ]
 	serves_all_records "$2"
 	logbroker verify data
+}
+
+# The way back after a power cut needs one start of this build.
+the_release_leaves_a_later_journal_alone() {
+	local names=t topics=$'t = 4\n[log]\nsegment_bytes = 128KiB'
+	await cut_power "$build"
+	rm -r data
+	cp -a cut data
+	start_on_two_processors "$release"
+	has_status 3 logbroker consume t 2>consume.err
+	stop_broker
+	grep -q 'from a later version; run that version' broker.err
+	start_on_two_processors "$build"
+	stop_broker
+	rm -r cut
+	cp -a data cut
+	serves_all_records "$release"
 }
 
 the_release_serves_a_log_with_a_dropped_record() {
@@ -649,9 +666,8 @@ check_release() {
 	fi
 	if [ "$1" = "$newest" ] || [ "$3" = 1.8.0 ]; then # 1.8.0 is the last release that spreads each topic by default
 		check journals_survive_another_version "$release" "$build" t
-		check journals_survive_another_version "$build" "$release" t
 		check journals_survive_another_version "$release" "$build" a b # two workers on both sides
-		check journals_survive_another_version "$build" "$release" a b
+		check the_release_leaves_a_later_journal_alone
 	fi
 	if [ -d "$release/client/tool/continuous" ]; then
 		check the_writers_continue_each_other

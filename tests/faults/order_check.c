@@ -266,11 +266,12 @@ take_entry(struct check *check, const struct file *journal, const uint8_t *entry
 	if (segment == NULL || to > segment->count || position != position_of(segment, from) ||
 	    position + bytes != position_of(segment, to) || memcmp(segment->image.data + position, fields + ENTRY_RECORDS, bytes) != 0) {
 		wrong(check, "%s has other records than %s", journal->path, path);
-	} else if (from <= segment->forced || (fields[ENTRY_CONTINUES] && segment->holder == journal && from == segment->journaled)) {
+	} else if (from <= segment->forced || ((fields[ENTRY_CONTINUES] & JOURNAL_CONTINUES) != 0 && segment->holder == journal && from == segment->journaled)) {
 		segment->journaled = to;
 		segment->holder = journal;
 	}
-	return fields + ENTRY_RECORDS + bytes;
+	fields += ENTRY_RECORDS + bytes;
+	return fields + 2 + (size_t)(fields[0] << 8 | fields[1]) * JOURNAL_MARK_BYTES;
 }
 
 /* All that was written to the journal is flushed. */

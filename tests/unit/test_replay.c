@@ -6,11 +6,13 @@
 #include <unistd.h>
 
 #include "common/bytes.h"
+#include "common/clock.h"
 #include "common/crc32c.h"
 #include "tests/kit/allocations.h"
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/recovery/replay.h"
+#include "worker/search/search.h"
 #include "worker/storage/syscalls.h"
 #include "worker/storage/tail.h"
 
@@ -23,17 +25,23 @@ static struct journal_set set;
 static char segment[LOGKIT_PATH_BYTES], file[2 * LOGKIT_PATH_BYTES];
 
 static bool
-journal_record(void)
+journal_tail(void)
 {
 	struct journal_entry entry;
 
-	partition_keep_tail(kit.p, true);
-	logkit_append(&kit, 1, SIZE);
 	if (!partition_journal_begin(kit.p, &entry) || !journal_add(&journal, &entry))
 		return false;
 	ck_assert_int_eq(journal_commit(&journal), 0);
 	partition_journal_finish(kit.p, &entry);
 	return true;
+}
+
+static bool
+journal_record(void)
+{
+	partition_keep_tail(kit.p, true);
+	logkit_append(&kit, 1, SIZE);
+	return journal_tail();
 }
 
 /* FLUSHED records are in the segment. Each of the others, up to END, has a frame. */
@@ -444,7 +452,7 @@ START_TEST(a_full_frame_refuses_an_entry_that_the_next_frame_takes)
 	struct journal_entry entry = { "u-0", .continues = true, .end_offset = 1, .bytes = sizeof(records), .records = records };
 
 	journal_close(&journal);
-	ck_assert_int_eq(journal_create(&journal, kit.data_fd, &owner, JOURNAL_MAX_BYTES / 4), 0);
+	ck_assert_int_eq(journal_create(&journal, kit.data_fd, &owner, JOURNAL_USUAL_BYTES / 4), 0);
 	while (journal_add(&journal, &entry)) {
 		entry.offset = entry.end_offset++;
 		entry.position += JOURNAL_RECORDS_MAX_BYTES;
@@ -582,6 +590,52 @@ START_TEST(a_frame_makes_nothing_durable_in_a_log_that_failed_meanwhile)
 END_TEST
 
 static void
+expect_bounds(int64_t time_ms, int64_t lower, int64_t upper)
+{
+	struct search *search = search_begin(kit.p, time_ms);
+	struct search_bounds bounds;
+
+	search_run(search);
+	ck_assert_int_eq(search_finish(search, &bounds), 0);
+	ck_assert_int_eq(bounds.lower, lower);
+	ck_assert_int_eq(bounds.upper, upper);
+}
+
+/* The records are ten seconds apart, and two of them share an entry. Row 1 is a kill, which also keeps the unjournaled last one. */
+START_TEST(journaled_records_keep_their_times)
+{
+	enum { STEP_MS = 10000, COUNT = 5 };
+	const int64_t first_ms = clock_wall_ms();
+
+	for (int i = 1; i <= COUNT; i++) {
+		logkit_wall_ms = first_ms + (int64_t)i * STEP_MS;
+		if (i != 3)
+			partition_keep_tail(kit.p, true);
+		logkit_append(&kit, 1, SIZE);
+		ck_assert(i == 2 || i == COUNT || journal_tail());
+	}
+	cut_power((int64_t)(_i == 0 ? FLUSHED : END + COUNT) * RECORD);
+	expect_log(END + COUNT - 1 + _i);
+	for (int i = 0; i < COUNT - 1; i++)
+		expect_bounds(first_ms + (int64_t)i * STEP_MS + STEP_MS / 2, END + i, END + i);
+	expect_bounds(logkit_wall_ms - STEP_MS / 2, END + COUNT - 1, END + COUNT - 1 + _i);
+}
+END_TEST
+
+START_TEST(a_journal_of_the_largest_size_is_read_to_its_end)
+{
+	journal_close(&journal);
+	ck_assert_int_eq(unlink(file), 0);
+	ck_assert_int_eq(logkit_barrier(&kit), 0);
+	ck_assert_int_eq(journal_create(&journal, kit.data_fd, &owner, JOURNAL_MAX_BYTES), 0);
+	journal.position = JOURNAL_MAX_BYTES - BLOCK;
+	ck_assert(journal_record());
+	cut_power(END * RECORD);
+	expect_log(END + 1);
+}
+END_TEST
+
+static void
 add_fault_tests(TCase *tests)
 {
 	tcase_add_checked_fixture(tests, logkit_file_mode, NULL);
@@ -599,6 +653,8 @@ add_fault_tests(TCase *tests)
 	    sizeof(impossible) / sizeof(impossible[0]));
 	tcase_add_loop_test(tests, a_shortened_journal_is_damage_and_gives_its_whole_frames, 0, 2);
 	tcase_add_test(tests, a_journal_of_a_later_version_keeps_the_log_closed);
+	tcase_add_loop_test(tests, journaled_records_keep_their_times, 0, 2);
+	tcase_add_test(tests, a_journal_of_the_largest_size_is_read_to_its_end);
 	tcase_add_test(tests, only_the_journal_of_the_active_segment_is_needed);
 	tcase_add_test(tests, a_replay_does_not_guess_the_recovery_point_in_a_shortage);
 	tcase_add_test(tests, a_log_on_a_full_disk_is_not_served_if_its_flush_fails);

@@ -5,12 +5,14 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/bytes.h"
 #include "common/crc32c.h"
 #include "worker/storage/direct.h"
 #include "worker/storage/file.h"
+#include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
 
 /* Positions in the header and in a frame. */
@@ -32,21 +34,26 @@ note_damage(struct journal_set *set, size_t position)
 }
 
 static bool
-take_entry(struct bytes_reader *r, struct journal_entry *entry)
+take_entry(struct bytes_reader *r, struct journal_run *run)
 {
+	struct journal_entry *entry = &run->entry;
 	size_t name_bytes = bytes_take_u16(r);
 	const char *name = (const char *)bytes_take(r, name_bytes);
 	const uint8_t *identity = bytes_take(r, MANIFEST_IDENTITY_BYTES);
+	int flags;
 
 	entry->name = name;
 	entry->format = bytes_take_i8(r) == RECORD_PLAIN ? RECORD_PLAIN : RECORD_CRC32C;
-	entry->continues = bytes_take_i8(r) != 0;
+	flags = (uint8_t)bytes_take_i8(r);
+	entry->continues = (flags & JOURNAL_CONTINUES) != 0;
 	entry->base = bytes_take_i64(r);
 	entry->offset = bytes_take_i64(r);
 	entry->end_offset = bytes_take_i64(r);
 	entry->position = bytes_take_i64(r);
 	entry->bytes = (uint32_t)bytes_take_i32(r);
 	entry->records = bytes_take(r, entry->bytes);
+	run->marks.left = (flags & JOURNAL_HAS_MARKS) != 0 ? (size_t)bytes_take_u16(r) * JOURNAL_MARK_BYTES : 0;
+	run->marks.next = bytes_take(r, run->marks.left);
 	if (r->bad || strnlen(name, name_bytes) + 1 != name_bytes || fnmatch("*-[0-9]*", name, FNM_PATHNAME) != 0)
 		return false;
 	memcpy(entry->identity, identity, MANIFEST_IDENTITY_BYTES);
@@ -62,7 +69,7 @@ take_frame(struct journal_set *set, const uint8_t *frame, size_t bytes, size_t p
 	struct journal_run run = { .file = set->file_count - 1 };
 
 	while (r.left > 0) {
-		if (!take_entry(&r, &run.entry)) {
+		if (!take_entry(&r, &run)) {
 			note_damage(set, position);
 			break;
 		}
@@ -105,7 +112,7 @@ take_image(struct journal_set *set, const uint8_t *image, size_t size)
 		note_damage(set, 0);
 		return take_frames(set, image, size, bytes_get_i64(image + JOURNAL_BLOCK_BYTES + FRAME_GENERATION_AT));
 	}
-	if (bytes_get_i32(image + VERSION_AT) != JOURNAL_VERSION) {
+	if (bytes_get_u32(image + VERSION_AT) > JOURNAL_VERSION) {
 		errno = ENOTSUP;
 		return -1;
 	}
@@ -134,6 +141,23 @@ sort_runs(struct journal_set *set, size_t from)
 		qsort(set->runs + from, set->run_count - from, sizeof(*set->runs), compare_runs);
 }
 
+/* Adds the marks that the run lacks. After an impossible mark, or without memory, the records before it are undated. */
+static void
+join_marks(struct journal_entry *run, struct bytes_reader marks)
+{
+	struct times *times = &run->times;
+
+	while (marks.left > 0) {
+		int64_t offset = bytes_take_i64(&marks), ms = bytes_take_i64(&marks);
+		bool is_possible = offset >= run->base && offset < run->end_offset && ms >= 0 && ms < INT64_MAX / 2;
+
+		if (times->count > 0 && offset <= times->marks[times->count - 1].offset)
+			continue;
+		if (!is_possible || times_add(times, offset, ms) == -1)
+			times_free(times);
+	}
+}
+
 /* Joins the runs from index `from` on, drops obsolete ones, and moves names and records to `content`. */
 static void
 join_runs(struct journal_set *set, size_t from, uint8_t *content)
@@ -143,6 +167,7 @@ join_runs(struct journal_set *set, size_t from, uint8_t *content)
 	sort_runs(set, from);
 	for (size_t i = from; i < set->run_count; i++) {
 		const struct journal_entry entry = set->runs[i].entry;
+		const struct bytes_reader marks = set->runs[i].marks;
 		struct journal_entry *run = count > from ? &set->runs[count - 1].entry : NULL;
 		bool same_log = run != NULL && strcmp(run->name, entry.name) == 0;
 
@@ -153,11 +178,13 @@ join_runs(struct journal_set *set, size_t from, uint8_t *content)
 		} else {
 			if (!same_log || entry.continues)
 				run = &set->runs[count++].entry;
+			times_free(&run->times);
 			*run = entry;
 			run->name = (const char *)content;
 			run->records = content = mempcpy(content, entry.name, strlen(entry.name) + 1);
 		}
 		content = mempcpy(content, entry.records, entry.bytes);
+		join_marks(run, marks);
 	}
 	set->run_count = count;
 }
@@ -166,8 +193,10 @@ static int
 take_file(struct journal_set *set, int fd, struct journal_file *file)
 {
 	size_t from = set->run_count;
-	uint8_t *image = malloc(JOURNAL_MAX_BYTES);
-	ssize_t size = image == NULL ? -1 : direct_read(fd, image, JOURNAL_MAX_BYTES, 0);
+	int64_t file_bytes = segment_file_bytes(fd);
+	size_t wanted = (size_t)MIN(file_bytes, JOURNAL_MAX_BYTES);
+	uint8_t *image = file_bytes == -1 ? NULL : malloc(wanted + 1);
+	ssize_t size = image == NULL ? -1 : direct_read(fd, image, wanted, 0);
 
 	if (size != -1 && take_image(set, image, (size_t)size) == 0 && (file->content = malloc((size_t)size + 1)) != NULL)
 		join_runs(set, from, file->content);
@@ -251,6 +280,8 @@ journal_set_free(struct journal_set *set)
 {
 	for (size_t i = 0; i < set->file_count; i++)
 		free(set->files[i].content);
+	for (size_t i = 0; i < set->run_count; i++)
+		times_free(&set->runs[i].entry.times);
 	free(set->files);
 	free(set->runs);
 	*set = (struct journal_set){ 0 };

@@ -2,6 +2,7 @@
 #ifndef WORKER_JOURNAL_SET_H
 #define WORKER_JOURNAL_SET_H
 
+#include "common/bytes.h"
 #include "worker/storage/journal.h"
 
 struct journal_file {
@@ -12,8 +13,9 @@ struct journal_file {
 
 /* Adjacent entries of a log, joined. A file has one run for each log, unless damage splits it. */
 struct journal_run {
-	struct journal_entry entry;
+	struct journal_entry entry;	/* the run owns its times */
 	size_t file;			/* index in `files` */
+	struct bytes_reader marks;	/* only until the entry is joined */
 };
 
 /* A zeroed set is empty. */

@@ -372,6 +372,10 @@ replay_run(struct recovery *r, struct partition_known *known, const struct journ
 		log_info("%s: restored offsets %" PRId64 " to %" PRId64 " from %s", r->name, run->offset, run->end_offset - 1,
 		    file);
 		known->stopped = NULL;
+		known->replayed = run;
+		return 0;
+	case REPLAY_PRESENT:
+		known->replayed = run;
 		return 0;
 	default:
 		return 0;

@@ -5,6 +5,7 @@
 #include "worker/storage/partition.h"
 #include "worker/storage/times.h"
 
+struct journal_entry;
 struct journal_set;
 
 enum { PARTITION_WHY_BYTES = 512 };
@@ -60,6 +61,7 @@ struct partition_known {
 	bool released;
 	int64_t durable_end;		/* with released: the published durable end */
 	struct times marks;		/* with released: the last time marks of that process; borrowed */
+	const struct journal_entry *replayed;	/* set by partition_open: the last run that the log has, or NULL */
 	const struct journal_set *journals;	/* to replay first; NULL = none */
 };
 

@@ -54,9 +54,9 @@ choose_size(const struct worker *worker)
 {
 	int64_t bytes = 0;
 
-	for (int32_t i = 0; i < worker->lane_count && bytes < JOURNAL_MAX_BYTES; i++)
+	for (int32_t i = 0; i < worker->lane_count && bytes < JOURNAL_USUAL_BYTES; i++)
 		bytes += topics_segment_bytes(&worker->lanes[i].topic->log);
-	return bytes > JOURNAL_MAX_BYTES ? JOURNAL_MAX_BYTES : bytes + (-bytes & (JOURNAL_MIN_BYTES - 1));
+	return bytes > JOURNAL_USUAL_BYTES ? JOURNAL_USUAL_BYTES : bytes + (-bytes & (JOURNAL_MIN_BYTES - 1));
 }
 
 static void

@@ -3,9 +3,11 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/fs.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/random.h>
 
 #include "common/bytes.h"
@@ -16,7 +18,7 @@
 
 enum {
 	FRAME_MAX_BYTES = 1024 * 1024,	/* on a distant disk, it limits the rate of forced batches */
-	ENTRY_FIXED_BYTES = 56,
+	ENTRY_FIXED_BYTES = 58,
 	SUM_BYTES = 4,
 };
 
@@ -65,10 +67,23 @@ write_empty_file(struct journal *journal)
 	return journal_reset(journal);
 }
 
+/* With copy-on-write, btrfs would allocate a block and log it for each frame. Only an empty file takes the flag. */
+static void
+avoid_copy_on_write(int fd)
+{
+	int flags;
+
+	if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == -1)
+		return;
+	flags |= FS_NOCOW_FL;
+	ioctl(fd, FS_IOC_SETFLAGS, &flags);
+}
+
 /* O_DIRECT is only for speed. A device with sectors larger than a block refuses the header, so no frame meets that error. */
 static int
 fill_file(struct journal *journal)
 {
+	avoid_copy_on_write(journal->fd);
 	fcntl(journal->fd, F_SETFL, O_DIRECT);
 	if (write_empty_file(journal) == 0)
 		return 0;
@@ -104,7 +119,8 @@ bool
 journal_add(struct journal *journal, const struct journal_entry *entry)
 {
 	size_t name_bytes = strlen(entry->name) + 1;
-	size_t frame_bytes = journal->frame_bytes + ENTRY_FIXED_BYTES + name_bytes + entry->bytes;
+	size_t frame_bytes = journal->frame_bytes + ENTRY_FIXED_BYTES + name_bytes + entry->bytes +
+	    entry->times.count * JOURNAL_MARK_BYTES;
 	uint8_t *p = journal->frame + journal->frame_bytes;
 
 	if (frame_bytes > FRAME_MAX_BYTES || journal->position + (int64_t)frame_bytes > journal->file_bytes)
@@ -112,12 +128,15 @@ journal_add(struct journal *journal, const struct journal_entry *entry)
 	p = mempcpy(bytes_put_u16(p, (uint16_t)name_bytes), entry->name, name_bytes);
 	p = mempcpy(p, entry->identity, MANIFEST_IDENTITY_BYTES);
 	*p++ = (uint8_t)entry->format;
-	*p++ = entry->continues;
+	*p++ = JOURNAL_HAS_MARKS | (entry->continues ? JOURNAL_CONTINUES : 0);
 	p = bytes_put_i64(p, entry->base);
 	p = bytes_put_i64(p, entry->offset);
 	p = bytes_put_i64(p, entry->end_offset);
 	p = bytes_put_i64(p, entry->position);
-	memcpy(bytes_put_u32(p, (uint32_t)entry->bytes), entry->records, entry->bytes);
+	p = mempcpy(bytes_put_u32(p, (uint32_t)entry->bytes), entry->records, entry->bytes);
+	p = bytes_put_u16(p, (uint16_t)entry->times.count);
+	for (size_t i = 0; i < entry->times.count; i++)
+		p = bytes_put_i64(bytes_put_i64(p, entry->times.marks[i].offset), entry->times.marks[i].ms);
 	journal->frame_bytes = frame_bytes;
 	return true;
 }

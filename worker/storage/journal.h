@@ -4,12 +4,13 @@
  *
  *   <data_dir>/worker-<N>.<broker id>.<random>.journal    header | frame | frame | ...    each padded to whole blocks
  *
- *   header   checksum | 8 bytes "lbjourn\n" | int32 version 1 | int64 generation | int64 bytes of the file
+ *   header   checksum | 8 bytes "lbjourn\n" | int32 version 2 | int64 generation | int64 bytes of the file
  *   frame    checksum | int32 bytes of the frame, without padding | int64 generation | entry | entry | ...
  *   entry    uint16 bytes of the name | name of the log's directory, with its NUL | 16 bytes identity | int8 record format |
- *            int8 continues | int64 base | int64 offset | int64 end offset | int64 position | int32 bytes | records
+ *            int8 flags | int64 base | int64 offset | int64 end offset | int64 position | int32 bytes | records | marks
+ *   marks    uint16 count | count x (int64 offset | int64 ms), the time marks of the records; only with JOURNAL_HAS_MARKS
  *
- * Integers are big-endian. A checksum is the CRC-32C of the rest of its header or frame.
+ * Integers are big-endian. A checksum is the CRC-32C of the rest of its header or frame. Version 1 has no marks, and at most 8 MiB.
  *
  * The file is filled with zeros under its name plus ".tmp", so that later flushes change no metadata. A frame is one write and
  * one flush, and shares no block with another frame. Only frames of the header's generation count. The generation is random,
@@ -19,20 +20,26 @@
 #define WORKER_JOURNAL_H
 
 #include "worker/storage/manifest.h"
+#include "worker/storage/times.h"
 
 #define JOURNAL_MAGIC "lbjourn\n"
 
 enum {
-	JOURNAL_VERSION = 1,
+	JOURNAL_VERSION = 2,
 	JOURNAL_NAME_BYTES = 80,
 	JOURNAL_BLOCK_BYTES = 4096,
 	JOURNAL_HEADER_BYTES = 32,
 	JOURNAL_FRAME_HEADER_BYTES = 16,
+	JOURNAL_MARK_BYTES = 16,
 	/* The limit for the records of one entry. Above it, writing them twice costs more than the journal saves. */
 	JOURNAL_RECORDS_MAX_BYTES = 32 * 1024,
 	JOURNAL_MIN_BYTES = 64 * 1024,
-	JOURNAL_MAX_BYTES = 8 * 1024 * 1024,
+	JOURNAL_USUAL_BYTES = 8 * 1024 * 1024,
+	JOURNAL_MAX_BYTES = 64 * 1024 * 1024,
 };
+
+/* The flags of an entry. */
+enum { JOURNAL_CONTINUES = 1, JOURNAL_HAS_MARKS = 2 };
 
 struct journal_owner {
 	uint64_t broker_id;	/* equal ids mean that each partition has the same worker */
@@ -50,6 +57,7 @@ struct journal_entry {
 	int64_t position;
 	size_t bytes;
 	const uint8_t *records;
+	struct times times;	/* the marks that cover the records; none if they are undated */
 };
 
 /* One thread at a time may use it. All functions but journal_add wait for the disk. */

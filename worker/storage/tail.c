@@ -28,13 +28,14 @@ bool
 partition_journal_begin(const struct partition *p, struct journal_entry *entry)
 {
 	size_t bytes = (size_t)(p->active->bytes - p->durable_position);
+	struct times times = times_view_from(&p->active->index.times, p->durable_end);
 
-	if (p->failed || p->uncut || bytes == 0 || bytes != p->tail_bytes)
+	if (p->failed || p->uncut || bytes == 0 || bytes != p->tail_bytes || times.count == 0)
 		return false;
 	*entry = (struct journal_entry){ .name = p->name, .format = p->settings.record_format,
 		.continues = p->flushed_end < p->durable_end, .base = p->active->base, .offset = p->durable_end,
 		.end_offset = p->active->end, .position = p->durable_position, .bytes = bytes,
-		.records = shadow_at(&p->active->shadow, p->durable_position) };
+		.records = shadow_at(&p->active->shadow, p->durable_position), .times = times };
 	memcpy(entry->identity, p->manifest.manifest.identity, MANIFEST_IDENTITY_BYTES);
 	return true;
 }

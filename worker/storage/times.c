@@ -56,6 +56,15 @@ times_drop_below(struct times *times, int64_t offset)
 	memmove(times->marks, times->marks + count, times->count * sizeof(*times->marks));
 }
 
+struct times
+times_view_from(const struct times *times, int64_t offset)
+{
+	for (size_t i = times->count; i-- > 0;)
+		if (times->marks[i].offset <= offset)
+			return (struct times){ .marks = times->marks + i, .count = times->count - i };
+	return (struct times){ 0 };
+}
+
 int64_t
 times_estimate(int64_t last_append_ms)
 {

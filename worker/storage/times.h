@@ -37,6 +37,9 @@ void times_note(struct times *times, int64_t offset, int64_t now_ms);
 /* Drops the marks that cover only records below `offset`. */
 void times_drop_below(struct times *times, int64_t offset);
 
+/* Returns the marks that cover the records from `offset` on; none if no mark covers it. Borrows them until `times` changes. */
+struct times times_view_from(const struct times *times, int64_t offset);
+
 /* The `ms` of a mark for undated records, from a time of last append that may be a file's modification time. */
 int64_t times_estimate(int64_t last_append_ms);
 
