@@ -19,8 +19,8 @@ EXTRA_DIST += %D%/clients_node.mjs %D%/clients_node.sh
 EXTRA_DIST += %D%/libraries.sh %D%/libraries/go.mod %D%/libraries/kafka.go %D%/libraries/side.go %D%/libraries/side.mjs \
 	%D%/libraries/side.py %D%/libraries/loop.mjs %D%/libraries/loop.py %D%/libraries/loop_load.py
 EXTRA_DIST += %D%/loader.py %D%/loader.sh %D%/relay.py
-EXTRA_DIST += %D%/day.sh %D%/delivery.sh %D%/linger.sh %D%/readers/go.mod %D%/readers/reader.go %D%/readers/reader.mjs \
-	%D%/readers/reader.py
+EXTRA_DIST += %D%/day.sh %D%/delivery.sh %D%/durable.sh %D%/linger.sh %D%/readers/go.mod %D%/readers/reader.go \
+	%D%/readers/reader.mjs %D%/readers/reader.py
 test_scripts += %D%/selftest.sh
 
 .PHONY: bench bench-backup bench-peers
@@ -28,7 +28,8 @@ bench_programs = logsupervisor$(EXEEXT) logworker$(EXEEXT) logbroker$(EXEEXT) %D
 if HAVE_GATEWAY
 bench_programs += loggateway$(EXEEXT)
 endif
-bench: $(bench_programs) tests/faults/wallclock.so %D%/far_disk.so %D%/library$(EXEEXT) client/examples/follow$(EXEEXT)
+bench: $(bench_programs) tests/faults/host.so tests/faults/wallclock.so %D%/far_disk.so %D%/library$(EXEEXT) \
+	client/examples/follow$(EXEEXT)
 	@$(srcdir)/%D%/goals.sh
 bench-peers: $(bench_programs)
 	@$(srcdir)/%D%/peers.sh

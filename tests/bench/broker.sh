@@ -9,12 +9,15 @@ export LOGBROKER_CONTROL=control.sock
 broker_build=$build
 
 # configure PARTITIONS [KEY=VALUE...]: the topic t and settings for [log]. Retention bounds the disk space. $workers and $http
-# set those keys. With $neighbours there are two workers: the topic "near" shares that of t, and "far" has the other one.
+# set those keys, and so does $visibility, which is "written" if unset. $topic_count adds the topics t1, t2 and so on.
+# With $neighbours there are two workers: the topic "near" shares that of t, and "far" has the other one.
 configure() {
 	local count=${neighbours:+2}
 	printf '%s\n' '[broker]' listen=127.0.0.1:0 "http=${http:-off}" control=control.sock data_dir=data \
 	    "workers=${workers:-${count:-auto}}" max_connections=11000 max_fetch_wait=1h \
-	    '[topics]' "t=$1" ${neighbours:+near=1 far=1} '[log]' "${@:2}" >broker.ini
+	    '[topics]' "t=$1" ${neighbours:+near=1 far=1} >broker.ini
+	seq -f "t%g=$1" $((${topic_count:-1} - 1)) >>broker.ini
+	printf '%s\n' '[log]' "visibility=${visibility:-written}" "${@:2}" >>broker.ini
 	grep -q ^retention_bytes broker.ini || echo "retention_bytes=$((4096 * 1024 / $1))KiB" >>broker.ini
 	# With retention_bytes, many partitions would get small segments.
 	grep -q ^segment_bytes broker.ini || echo segment_bytes=512MiB >>broker.ini
@@ -23,6 +26,11 @@ configure() {
 
 with_neighbours() {
 	neighbours=1 "$@"
+}
+
+# This is the broker's default. The key is written out, because BENCH_BEFORE may have another default.
+durably() {
+	visibility=durable "$@"
 }
 
 # Sets $broker to the supervisor's pid, $port to its port, and $start_us to the time that the start took.

@@ -9,11 +9,15 @@ run_python() {
 	PYTHONPATH=$python_peer python3 "$python_client" "$1" "$ms" "$port"
 }
 
-# compare_python TITLE PARTITIONS WORK PEER_WORK PEER_LABEL GOAL
-compare_python() {
+install_python_peer() {
 	need python3 redis-server
 	[ -d "$python_peer" ] ||
 	    python3 -m pip install -q --disable-pip-version-check --target "$python_peer" redis==8.2.1 hiredis==3.5.0
+}
+
+# compare_python TITLE PARTITIONS WORK PEER_WORK PEER_LABEL GOAL
+compare_python() {
+	install_python_peer
 	alternate "redis: fresh_redis no run_python $4" "broker: with_gateway $2 run_python $3"
 	title "$1"
 	figure record_ns us 1e3

@@ -1,11 +1,13 @@
 #!/bin/bash
-# cloud.sh DIRECTORY COMMAND...: runs a function of placement.sh or day.sh on the cloud disk, which it mounts in the directory.
-# cloud_command starts it in the build directory, as the first process of new namespaces.
+# cloud.sh DIRECTORY COMMAND...: runs a function of placement.sh, day.sh or durable.sh on the cloud disk, which it mounts
+# in the directory. cloud_command starts it in the build directory, as the first process of new namespaces.
 #
 # shellcheck source=tests/bench/broker.sh
 . "$(dirname "$0")/broker.sh"
 # shellcheck source=tests/bench/day.sh
 . "$(dirname "$0")/day.sh"
+# shellcheck source=tests/bench/durable.sh
+. "$(dirname "$0")/durable.sh"
 # shellcheck source=tests/bench/http.sh
 . "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/placement.sh

@@ -14,6 +14,8 @@
 . "$(dirname "$0")/day.sh"
 # shellcheck source=tests/bench/delivery.sh
 . "$(dirname "$0")/delivery.sh"
+# shellcheck source=tests/bench/durable.sh
+. "$(dirname "$0")/durable.sh"
 # shellcheck source=tests/bench/http.sh
 . "$(dirname "$0")/http.sh"
 # shellcheck source=tests/bench/libraries.sh
@@ -396,14 +398,19 @@ fi
 placement_rows='local_forced local_bulk local_roaming far_forced far_batches far_plain far_cold far_independent far_interval'
 http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls catch_up local_posts far_posts'
 http_rows+=' linger_backlog linger_stream linger_wait'
+durable_rows='durable_one durable_many durable_file durable_quiet'
+http_rows+=' durable_topics'
 if can_make_disks; then
 	placement_rows+=' cloud_forced' http_rows+=' cloud_posts day_broker day_readers'
+	durable_rows+=' durable_one_cloud durable_many_cloud durable_file_cloud'
+	http_rows+=' durable_topics_cloud durable_wide_cloud durable_writes'
 elif [ -z "${BENCH_ROWS:-}" ]; then
-	echo 'bench: the rows cloud_* and day_* are left out; they need root, /dev/fuse and a loop device' >&2
+	echo 'bench: the rows on the cloud disk are left out; they need root, /dev/fuse and a loop device' >&2
 fi
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers delivery replay sequence random start \
-    backup clients crash times modes P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $placement_rows $http_rows}"
+    backup clients crash times modes P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $placement_rows \
+    $durable_rows $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"

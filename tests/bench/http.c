@@ -13,6 +13,7 @@ enum { BATCH_LINES = 1000, LINE_BYTES = RECORD_BYTES + 1, HEAD_BYTES = 4096, WHO
 enum { KEYED_RECORDS = 500, KEY_BYTES = 8, RANDOM_POST_BYTES = 256 };
 
 static char answer[2 * FETCH_BYTES];
+static long topic_count = 1;	/* POSTs deal the partitions out to t, t1, t2 and so on */
 
 /* Reads into `answer` until `mark` has arrived, and returns the number of bytes read. */
 static size_t
@@ -37,11 +38,12 @@ receive_until(int fd, const char *mark)
 static void
 put_head(struct wire_bytes *to, long partition, const char *parameters, int body_bytes)
 {
-	char head[HEAD_BYTES], route[24] = "records";
+	char head[HEAD_BYTES], route[48] = "/records";
 
+	/* With a precision of 0, the number 0 has no digits. */
 	if (partition != WHOLE_TOPIC)
-		snprintf(route, sizeof(route), "%ld", partition);
-	wire_put(to, head, (size_t)snprintf(head, sizeof(head), "POST /topics/t/%s%s HTTP/1.1\r\nHost: localhost\r\n"
+		snprintf(route, sizeof(route), "%.0ld/%ld", partition % topic_count, partition / topic_count);
+	wire_put(to, head, (size_t)snprintf(head, sizeof(head), "POST /topics/t%s%s HTTP/1.1\r\nHost: localhost\r\n"
 	    "Content-Type: text/plain\r\nContent-Length: %d\r\n\r\n", route, parameters, body_bytes));
 }
 
@@ -143,6 +145,14 @@ void
 http_post_events(const long *arguments)
 {
 	load_run_events(&(struct load){ 1, put_event, receive_ack }, arguments);
+}
+
+/* PARTITIONS counts those of all topics. */
+void
+http_post_to_topics(const long *arguments)
+{
+	topic_count = MAX(arguments[5], 1);
+	http_post_events(arguments);
 }
 
 static void

@@ -167,5 +167,8 @@ void
 load_run_events(const struct load *load, const long *arguments)
 {
 	random_partitions = arguments[3];
-	load_run_independently(load, arguments);
+	if (arguments[4] == 0)
+		load_run(load, arguments);
+	else
+		load_run_independently(load, arguments);
 }

@@ -60,7 +60,7 @@ time_relay() {
 }
 
 row_relay() {
-	local count=${BENCH_RECORDS:-500000} log_keys=visibility=durable
+	local count=${BENCH_RECORDS:-500000} visibility=durable
 	make_postgres "$PWD/postgres"
 	start_postgres
 	alternate "sql: time_relay sql $count" "relay: with_gateway 8 time_relay relay $count" \

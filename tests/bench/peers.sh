@@ -52,6 +52,7 @@ show_figure() {
 	! grep -q '^prebuilt ' samples || show prebuilt '  prebuilt batches'
 	show redis "$4, Redis"
 	show broker "$4, broker" "$5" "${6:-}"
+	! grep -q '^written ' samples || show written '  visibility = written' "$5" "${6:-}"
 }
 
 # show_peers BASELINE_SIDE [GOAL]
@@ -69,8 +70,9 @@ row_produce() {
 	start_java_client
 	produce_to_kafka stream $((warmup_s * 1000 + 1)) >/dev/null
 	alternate "kafka: produce_to_kafka stream $ms" "prebuilt: replay_to_kafka $ms" \
-	    'redis: fresh_redis no raw redis-produce 4 1' 'broker: fresh 1 produce written 1 8 1000 100'
-	title "100 B, large batches, written, $long_seconds s; ratios to Kafka"
+	    'redis: fresh_redis no raw redis-produce 4 1' 'broker: durably fresh 1 produce written 1 8 1000 100' \
+	    'written: fresh 1 produce written 1 8 1000 100'
+	title "100 B, large batches, $long_seconds s; the broker is durable, and its peers do not flush; ratios to Kafka"
 	show_peers kafka '>=3x'
 }
 

@@ -48,16 +48,21 @@ throttled() {
 	speed_up
 }
 
-# warmed COMMAND...: a worker creates its journals after 64 small flushes, and fills each under a temporary name.
-# So forced writes run first, until the journals no longer change.
-warmed() {
+# make_journals LOAD...: a worker creates its journals after 64 small flushes, and fills each under a temporary name.
+# So the load runs until the journals no longer change.
+make_journals() {
 	local before journals=unknown deadline=$((SECONDS + 60))
 	until [[ $journals == "${before:-}" && $journals != *.tmp* ]]; do
 		[ $SECONDS -lt $deadline ] || fail "the journals still change after a minute: $journals"
-		ms=250 forced 64 >/dev/null
+		ms=250 "$@" >/dev/null
 		before=$journals
 		journals=$(echo data/*.journal*)
 	done
+}
+
+# warmed COMMAND...
+warmed() {
+	make_journals forced 64
 	throttled "$@"
 }
 

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sysexits.h>
 
-enum { ARGUMENTS_MAX = 5 };
+enum { ARGUMENTS_MAX = 6 };
 
 static const struct command {
 	const char *name;
@@ -46,6 +46,7 @@ static const struct command {
 	{ "http-singles", http_post_singles, 4, "MS PORT CONNECTIONS PARTITIONS" },
 	{ "http-random", http_post_random, 5, "MS PORT CONNECTIONS PARTITIONS FORCED" },
 	{ "http-events", http_post_events, 5, "MS PORT CONNECTIONS PARTITIONS RATE" },
+	{ "http-topics", http_post_to_topics, 6, "MS PORT CONNECTIONS PARTITIONS RATE TOPICS" },
 	{ "http-lines", http_post_lines, 3, "MS PORT CONNECTIONS" },
 	{ "http-keyed-lines", http_post_keyed_lines, 3, "MS PORT CONNECTIONS" },
 	{ "http-shares", http_post_shares, 4, "MS PORT PARTITIONS FORCED" },

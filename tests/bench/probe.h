@@ -56,7 +56,7 @@ void load_run_at_random(const struct load *load, const long *arguments);
  * the connections in turn. Latency counts from the due time, so it includes any wait for the connection.
  */
 void load_run_independently(const struct load *load, const long *arguments);
-/* The same, but each request goes to a random partition. */
+/* The same, but each request goes to a random partition. A rate of 0 selects load_run_at_random. */
 void load_run_events(const struct load *load, const long *arguments);
 
 /* day.c */
@@ -127,6 +127,7 @@ void http_post_batches(const long *arguments);
 void http_post_singles(const long *arguments);
 void http_post_random(const long *arguments);
 void http_post_events(const long *arguments);
+void http_post_to_topics(const long *arguments);
 void http_post_lines(const long *arguments);
 void http_post_keyed_lines(const long *arguments);
 void http_post_shares(const long *arguments);

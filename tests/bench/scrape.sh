@@ -9,7 +9,7 @@ scrape_url() {
 scrape_full_roster() {
 	local status=0
 	printf '%s\n' '[broker]' {listen,http}=127.0.0.1:0 control=control.sock data_dir=data "${@:2}" \
-	    '[gateway]' "listen=unix:$PWD/gateway.sock" '[topics]' >broker.ini
+	    '[gateway]' "listen=unix:$PWD/gateway.sock" '[log]' visibility=written '[topics]' >broker.ini
 	seq -f "t%g=$((64 / $1))" "$1" >>broker.ini
 	: >broker.log
 	start_broker

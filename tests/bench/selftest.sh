@@ -86,6 +86,28 @@ random_posts_reach_each_partition_and_are_counted() {
 	[ "$(cat first second | wc -c)" -eq $((256 * $(sed -n 's/^answers //p' figures))) ]
 }
 
+events_reach_each_partition_of_each_topic() {
+	local partition
+	topics=$'t = 2\nt1 = 2\n[gateway]\nlisten = 127.0.0.1:0' start_broker
+	await grep -q '^gateway: address=' broker.err
+	"$build/tests/bench/probe" http-topics 1 "$(sed -n 's/^gateway: address=127.0.0.1://p' broker.err)" 64 4 0 2 >figures
+	for partition in {t,t1}/{0,1}; do
+		logbroker consume "$partition" >"records-${partition/\//-}"
+	done
+	stop_broker
+	[ -z "$(find . -name 'records-*' -empty)" ]
+	[ "$(cat records-* | wc -c)" -eq $((201 * $(sed -n 's/^answers //p' figures))) ]
+}
+
+# the_brokers_have_visibility VALUE [WRAPPER]
+the_brokers_have_visibility() {
+	# shellcheck disable=SC2016 # the inner shell expands it
+	bash -c '. "$0"; topic_count=3 "$@" configure 2' "$here/broker.sh" "${@:2}"
+	"$build/logsupervisor" -T -f broker.ini >settings
+	[ "$(sed -n 's/^visibility = \([a-z]*\).*/\1/p' settings | sort -u)" = "$1" ]
+	[ "$(grep -cE '^t[12]? = 2' settings)" -eq 3 ]
+}
+
 a_refused_post_fails_the_probe() {
 	post_at_random 3 && return 1
 	grep -q 'answered HTTP/1.1 404' probe.err
@@ -123,6 +145,8 @@ check a_run_is_refused 'needs a disk' BENCH_ROWS=forced1 BENCH_DIR=/dev/shm
 check a_run_is_refused 'needs a disk' BENCH_ROWS=local_forced BENCH_DIR=/dev/shm
 check a_run_is_refused 'unknown row' BENCH_ROWS=none
 check a_run_is_refused 'must be a number' BENCH_ROUNDS=0
+check the_brokers_have_visibility written
+check the_brokers_have_visibility durable durably
 check the_rows_define_each_function_once
 check the_http_rows_are_skipped_without_their_peer
 check the_delivery_row_is_skipped_without_redis
@@ -132,6 +156,7 @@ check independent_writes_follow_their_schedule
 check one_late_record_raises_the_longest_wait_but_not_the_lag
 if [ -x "$build/loggateway" ]; then
 	check random_posts_reach_each_partition_and_are_counted
+	check events_reach_each_partition_of_each_topic
 	check a_refused_post_fails_the_probe
 fi
 finish

@@ -22,7 +22,7 @@ time_far() {
 cd "$scratch"
 yes "$(printf %0999d 0)" | head -c $bytes >lines
 start_link 1000 150
-address=$near:9092 topics='t = 1'
+address=$near:9092 topics=$'t = 1\n[log]\nvisibility = written'
 case ${1:-} in
 copy)
 	compile_rig copy
