@@ -44,6 +44,21 @@ static const struct script scripts[] = {
 	    "notes produce -n 2 t2; notes produce -n 2 --connections 1 t2; notes e2e -n 1 t; notes e2e -n 1 -a forced t\n"
 	    "kill $!; wait; broker start",
 	    "none\nnone\nrepeatedly\nnone\nconnections 2\nnone\nvisibility\n", NULL },
+	{ "the result says what the acknowledgement meant", FUNCTIONS
+	    "broker stop; printf '[topic t]\\nvisibility = written\\nflush_interval = off\\n' >>broker.ini\n"
+	    "printf '[topic t2]\\nvisibility = durable\\n' >>broker.ini\n"
+	    "logsupervisor -f broker.ini 2>second & await grep -qs ^ready: second\n"
+	    "meant() { logbroker bench -o json -n 300 \"$@\" >out 2>err; printf '%s, ' \"$(field ack)\"\n"
+	    "logbroker bench -n 1 \"$@\" | sed -n 's/^ack  *//p'; grep -o 'also waits' err; }\n"
+	    "meant produce t2; meant e2e --rate 10000 t2; meant produce -a written -p 1 t2; meant produce -a none t2\n"
+	    "meant produce t; meant produce -a written t; meant produce -a forced t; kill $!; wait; broker start",
+	    "forced, forced: the broker answered after the flush\n"
+	    "forced, forced: the broker answered after the flush\n"
+	    "forced, forced: the broker answered after the flush\nalso waits\n"
+	    "none, none: the broker did not answer\n"
+	    "written, written: the broker answered before the flush\n"
+	    "written, written: the broker answered before the flush\n"
+	    "forced, forced: the broker answered after the flush\n", NULL },
 	{ "a few kilobytes are not rounded to zero", "logbroker bench produce -n 20 t | grep -o '[0-9.]* MB in'",
 	    "0.002 MB in\n", NULL },
 	{ "a rate that is not reached is reported", FUNCTIONS

@@ -110,8 +110,10 @@ report_caveats(const struct trial *trial)
 		tool_say("moving connections between the workers of %s is slow; use --connections %d or more, or -p", plan->topic,
 		    plan->group_count);
 	if (plan->mode == PLAN_E2E && plan->options.ack == LB_ACK_FORCED)
-		tool_say("e2e latency includes the flush only with visibility = durable; "
-		    "bench produce -a forced always includes it");
+		tool_say("e2e latency includes the flush unless %s has visibility = written; -a does not change that", plan->topic);
+	if (plan->options.ack_given && plan->options.ack == LB_ACK_WRITTEN && trial->visibility == TRIAL_DURABLE)
+		tool_say("%s is durable, so -a written also waits for the flush; "
+		    "to measure without it, use a topic with visibility = written", plan->topic);
 }
 
 /* Returns the exit code. */

@@ -54,17 +54,41 @@ choose_decimals(double megabytes)
 	return megabytes < 1 ? 3 : 1;
 }
 
-static void
-print_text_plan(struct output *output, const struct plan *plan)
+/* Returns what the answers meant, which may be more than the requests asked for. */
+static enum lb_ack
+find_ack(const struct trial *trial)
 {
+	enum lb_ack asked = trial->plan->options.ack;
+
+	return asked == LB_ACK_WRITTEN && trial->visibility == TRIAL_DURABLE ? LB_ACK_FORCED : asked;
+}
+
+static const char *
+explain_ack(const struct trial *trial)
+{
+	if (find_ack(trial) == LB_ACK_NONE)
+		return "the broker did not answer";
+	if (find_ack(trial) == LB_ACK_FORCED)
+		return "the broker answered after the flush";
+	if (trial->visibility == TRIAL_WRITTEN)
+		return "the broker answered before the flush";
+	return "the broker answered after the flush if the topic has visibility = durable";
+}
+
+static void
+print_text_plan(struct output *output, const struct trial *trial)
+{
+	const struct plan *plan = trial->plan;
 	const struct options *options = &plan->options;
 
 	output_print(output, "%-13s %s, %d partition%s, %d %s%s\n", plan->mode_name, plan->topic, plan->partition_count,
 	    tool_plural(plan->partition_count), options->connections, plan->senders > 0 ? "connection" : "reader",
 	    tool_plural(options->connections));
-	if (plan->senders > 0)
-		output_print(output, "requests      %d x %d B, ack %s, up to %d in flight per connection\n", options->batch_records,
-		    options->record_bytes, acks[options->ack], options->in_flight);
+	if (plan->senders > 0) {
+		output_print(output, "requests      %d x %d B, up to %d in flight per connection\n", options->batch_records,
+		    options->record_bytes, options->in_flight);
+		output_print(output, "ack           %s: %s\n", acks[find_ack(trial)], explain_ack(trial));
+	}
 	if (plan->receivers > 0)
 		output_print(output, "fetches       up to %d B\n", options->max_bytes);
 	if (options->rate > 0)
@@ -91,7 +115,7 @@ print_text(struct output *output, const struct trial *trial)
 	const struct tally *tally = &trial->tally;
 	double seconds = divide(trial->elapsed_ns, CLOCK_NS_PER_S), megabytes = divide(tally->bytes, 1000000);
 
-	print_text_plan(output, trial->plan);
+	print_text_plan(output, trial);
 	output_print(output, "total         %" PRId64 " record%s, %.*f MB in %.3f s%s\n", tally->records,
 	    tool_plural(tally->records),
 	    choose_decimals(megabytes), megabytes, seconds, trial->exit_code == TOOL_DONE ? "" : " (ended early)");
@@ -105,15 +129,16 @@ print_text(struct output *output, const struct trial *trial)
 }
 
 static void
-print_json_plan(struct output *output, const struct plan *plan)
+print_json_plan(struct output *output, const struct trial *trial)
 {
+	const struct plan *plan = trial->plan;
 	const struct options *options = &plan->options;
 
 	output_print(output, "{\"mode\":\"%s\",\"topic\":\"%s\",\"partitions\":%d,\"connections\":%d", plan->mode_name, plan->topic,
 	    plan->partition_count, options->connections);
 	if (plan->senders > 0)
 		output_print(output, ",\"record_bytes\":%d,\"batch_records\":%d,\"in_flight\":%d,\"ack\":\"%s\",\"rate\":%d",
-		    options->record_bytes, options->batch_records, options->in_flight, acks[options->ack], options->rate);
+		    options->record_bytes, options->batch_records, options->in_flight, acks[find_ack(trial)], options->rate);
 	if (plan->receivers > 0)
 		output_print(output, ",\"max_bytes\":%d", options->max_bytes);
 }
@@ -133,7 +158,7 @@ print_json(struct output *output, const struct trial *trial)
 	const struct tally *tally = &trial->tally;
 	double seconds = divide(trial->elapsed_ns, CLOCK_NS_PER_S);
 
-	print_json_plan(output, trial->plan);
+	print_json_plan(output, trial);
 	output_print(output, ",\"complete\":%s,\"seconds\":%.6f,\"records\":%" PRId64 ",\"bytes\":%" PRId64
 	    ",\"records_per_s\":%.1f,\"bytes_per_s\":%.0f", trial->exit_code == TOOL_DONE ? "true" : "false", seconds,
 	    tally->records, tally->bytes, (double)tally->records / seconds, (double)tally->bytes / seconds);

@@ -75,6 +75,38 @@ find_request(const struct sender *sender, int64_t now_ns, struct request *reques
 }
 
 static void
+on_described(void *context, struct lb_metadata *metadata, const struct lb_error *error)
+{
+	struct sender *sender = context;
+	struct trial *trial = sender->senders->trial;
+	const struct lb_topic_metadata *topic = metadata != NULL ? lb_metadata_find(metadata, trial->plan->topic) : NULL;
+	int32_t partition = trial->plan->partitions[sender->share.first].partition;
+	int64_t durable_end = topic != NULL && partition < topic->partition_count ? lb_metadata_durable_end(topic, partition) : -1;
+
+	(void)error;	/* the records meet the same fault, and report it */
+	sender->senders->is_describing = false;
+	if (durable_end >= 0)
+		trial->visibility = durable_end < topic->partitions[partition].high_watermark ? TRIAL_WRITTEN : TRIAL_DURABLE;
+	lb_metadata_free(metadata);
+}
+
+/*
+ * No answer contains the topic's visibility. But the worker executes this METADATA as soon as it has answered the sender's first
+ * PRODUCE. Its records are on the disk by then only if that answer has waited for their flush.
+ */
+static void
+ask_visibility(struct sender *sender)
+{
+	struct trial *trial = sender->senders->trial;
+	struct lb_error error;
+
+	if (lb_connection_submit_describe(sender->connection, &trial->plan->topic, 1, on_described, sender, &error) == LB_OK)
+		sender->senders->is_describing = true;
+	else
+		trial_fail(trial, &error);
+}
+
+static void
 fill_window(struct sender *sender, int64_t now_ns)
 {
 	struct senders *senders = sender->senders;
@@ -93,6 +125,8 @@ fill_window(struct sender *sender, int64_t now_ns)
 			trial_fail(trial, &error);
 			return;
 		}
+		if (trial->sent_records == 0 && plan->options.ack != LB_ACK_FORCED)
+			ask_visibility(sender);
 		sender->window[sender->sent++ % plan->options.in_flight] = request;
 		senders->in_flight++;
 		trial->sent_records += request.records;
@@ -210,7 +244,7 @@ senders_finish(struct senders *senders)
 			trial_fail(trial, &error);
 		trial_process_source(trial, &sender->entry);
 	}
-	while (senders->in_flight > 0 && trial_may_continue(trial))
+	while ((senders->in_flight > 0 || senders->is_describing) && trial_may_continue(trial))
 		trial_turn(trial, clock_now_ns() + CLOCK_NS_PER_S);
 }
 

@@ -14,6 +14,7 @@ struct senders {
 	int64_t limit_records;		/* the most records to send */
 	int64_t announced;		/* requests for which a sender was woken */
 	int64_t in_flight;
+	bool is_describing;		/* the METADATA that reveals the visibility is not answered yet */
 };
 
 /* Connects each sender to its worker. Call senders_close even after a failure. */

@@ -18,6 +18,9 @@ struct trial_source {
 	SLIST_ENTRY(trial_source) link;
 };
 
+/* Whether the topic answers ack written, and shows records, only after their flush. An old broker does not reveal it. */
+enum trial_visibility { TRIAL_UNKNOWN, TRIAL_WRITTEN, TRIAL_DURABLE };
+
 struct trial {
 	const struct plan *plan;
 	int exit_code;		/* other than TOOL_DONE: the run ends, and later errors are not reported */
@@ -25,6 +28,7 @@ struct trial {
 	int64_t start_ns, elapsed_ns, cpu_ns;
 	int64_t progress_ns;	/* when a request was last completed or a record counted */
 	int64_t sent_records, unsent_records, foreign_records;
+	enum trial_visibility visibility;
 	struct tally tally;
 
 	SLIST_HEAD(, trial_source) sources;
