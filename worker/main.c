@@ -221,6 +221,20 @@ publish_slow_job(struct worker *worker)
 	board_set(&worker->counters->oldest_job_ns, since_ns == INT64_MAX ? 0 : since_ns);
 }
 
+/* The supervisor reports a slow disk only if producers wait for it. They all do while the loop itself waits. */
+static void
+publish_long_wait(struct worker *worker)
+{
+	if (worker->resumed_ns > board_get(&worker->counters->long_wait_ns))
+		board_set(&worker->counters->long_wait_ns, worker->resumed_ns);
+	for (int32_t i = 0; i < worker->lane_count; i++) {
+		const struct reply *oldest = worker->lanes[i].to_force.first;
+
+		if (oldest != NULL && worker->now_ns - oldest->started_ns >= BOARD_LONG_WAIT_MS * (int64_t)CLOCK_NS_PER_MS)
+			board_set(&worker->counters->long_wait_ns, worker->now_ns);
+	}
+}
+
 static void
 return_idle(struct worker *worker)
 {
@@ -241,6 +255,7 @@ on_heartbeat(evutil_socket_t fd, short what, void *argument)
 		board_set(&p->worker.counters->heartbeat_ns, p->worker.now_ns);
 	board_set(&p->worker.counters->recovered_bytes, direct_bytes_read());
 	publish_slow_job(&p->worker);
+	publish_long_wait(&p->worker);
 	retain_watch_clock(&p->worker);
 	fetch_free_recent(&p->worker);
 	if (p->worker.state == WORKER_RELEASED)

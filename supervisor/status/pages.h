@@ -31,6 +31,7 @@ struct pages_worker {
 	enum restart_state state;
 	bool failing;
 	bool waiting_for_disk;
+	bool slow_flushes;	/* see slow_flushes.h */
 	int64_t slow_disk_ns;	/* CLOCK_MONOTONIC: when it last waited for a slow disk; 0: never */
 	int failures;		/* in a row */
 	const int64_t *restarts;	/* RESTART_REASON_COUNT of them */

@@ -139,6 +139,7 @@ put_worker(struct page *page, const struct pages_view *view, int32_t number)
 	put_requests(page, board);
 	put_counters(page, counters_work, board);
 	put_truth(page, "waiting_for_disk", worker->waiting_for_disk);
+	put_truth(page, "slow_flushes", worker->slow_flushes);
 	page_put(page, "}", 1);
 }
 

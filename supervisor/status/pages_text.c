@@ -11,6 +11,7 @@
 #include "supervisor/status/counters.h"
 #include "supervisor/status/page.h"
 #include "supervisor/status/rates.h"
+#include "supervisor/workers/slow_flushes.h"
 
 enum { CELL_BYTES = 64, RESTARTS_BYTES = 256, NAMED_USERS = 3, USER_SHARE = 10 };
 enum { FULL_BYTES = 1024 * 1024 };	/* as in the alert LogbrokerWritesRefused */
@@ -282,6 +283,15 @@ put_connection_limit(struct tables *tables, const char *server, int64_t connecti
 		    "the log names the address with the most\n", server, (long long)tables->view->max_connections);
 }
 
+static bool
+has_slow_flushes(const struct pages_view *view)
+{
+	for (int32_t i = 0; i < view->topics->group_count; i++)
+		if (view->workers[i].slow_flushes)
+			return true;
+	return false;
+}
+
 /* Conditions that need an operator although health is green. */
 static void
 put_notices(struct tables *tables)
@@ -302,6 +312,8 @@ put_notices(struct tables *tables)
 			    counts[i] == 1 ? "" : "s", shortage_texts[i]);
 	if (is_full || counts[BOARD_QUOTA] > 0)
 		put_space_users(tables, is_full);
+	if (has_slow_flushes(view))
+		page_put_text(&tables->page, "NOTICE       " SLOW_FLUSHES_TEXT "\n");
 	put_connection_limit(tables, "broker", view->connections);
 	if (view->gateway.board != NULL)
 		put_connection_limit(tables, "gateway", view->gateway.board->connections);
@@ -438,6 +450,8 @@ put_worker(struct tables *tables, int32_t number)
 	page_print(&tables->page, "  %s", restarts);
 	put_last_restart(tables, worker);
 	put_outdated(tables, worker);
+	if (worker->slow_flushes)
+		page_put_text(&tables->page, "; has a slow disk");
 	page_put_text(&tables->page, "\n");
 }
 

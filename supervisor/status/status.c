@@ -137,6 +137,7 @@ collect_worker(const struct status *status, int32_t number)
 		.state = restart->state,
 		.failing = restart_failing(restart),
 		.waiting_for_disk = child_stall(child).reported,
+		.slow_flushes = child_has_slow_flushes(child),
 		.slow_disk_ns = child_stall(child).slow_ns,
 		.failures = restart->failures,
 		.restarts = child_restarts(child),

@@ -19,6 +19,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "supervisor/workers/slow_flushes.h"
 
 enum { WHY_BYTES = 256, DEATH_BYTES = 64 };
 
@@ -43,6 +44,7 @@ struct child {
 	pid_t silent_pid;			/* the process that the log reports as silent; 0 = none */
 	dev_t device;				/* of the data directory; 0 = unknown */
 	int64_t slow_disk_ns;			/* when any of its processes last waited for a slow disk; 0 = never */
+	struct slow_flushes slow_flushes;
 	bool unclean;
 	int64_t restarts[RESTART_REASON_COUNT];
 	struct child_restart_told last;
@@ -805,6 +807,7 @@ child_watch(struct child *child, int64_t now_ns, bool may_kill)
 		if (incarnation_stall(all[i])->slow_ns == now_ns)
 			child->slow_disk_ns = now_ns;
 	}
+	slow_flushes_watch(&child->slow_flushes, child->number, board_of(child)->worker, now_ns);
 	/* Threads open the logs, so the loop runs in both states. */
 	if (child->restart.state == RESTART_SERVING || child->restart.state == RESTART_OPENING)
 		watch_heartbeat(child, now_ns, may_kill);
@@ -820,6 +823,12 @@ int64_t
 child_slow_disk_ns(const struct child *child)
 {
 	return child->slow_disk_ns;
+}
+
+bool
+child_has_slow_flushes(const struct child *child)
+{
+	return slow_flushes_is_reported(&child->slow_flushes);
 }
 
 int

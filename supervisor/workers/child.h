@@ -61,6 +61,8 @@ void child_watch(struct child *child, int64_t now_ns, bool may_kill);
 struct stall child_stall(const struct child *child);
 /* When any of its processes, also an old or a new one, last waited for a slow disk; 0: never. */
 int64_t child_slow_disk_ns(const struct child *child);
+/* See slow_flushes.h. */
+bool child_has_slow_flushes(const struct child *child);
 
 /*
  * Begins to replace its process, which must serve. Returns 0: `replaced` follows, later; or -1 with errno: EBUSY (one is

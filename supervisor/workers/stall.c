@@ -18,7 +18,8 @@
 enum { REPORT_MS = 1500 };
 /* A slow disk is reported after the same delay: at the fourth probe after its last progress. */
 enum { SLOW_MS = 3500 };
-enum { STAT_READS = 0, STAT_WRITES = 4, STAT_DISCARDS = 11 };	/* columns of a block device's file "stat" */
+/* Columns of a block device's file "stat". A write that ends a commit of ext4 completes only after two flushes. */
+enum { STAT_READS = 0, STAT_WRITES = 4, STAT_DISCARDS = 11, STAT_FLUSHES = 15 };
 
 struct threads {
 	bool blocked;		/* any thread sleeps uninterruptibly */
@@ -112,13 +113,13 @@ static uint64_t
 count_requests(dev_t device)
 {
 	char path[64], line[256] = "", *next = line;
-	uint64_t columns[STAT_DISCARDS + 1];
+	uint64_t columns[STAT_FLUSHES + 1];
 
 	snprintf(path, sizeof(path), "/sys/dev/block/%u:%u/stat", major(device), minor(device));
 	read_line(path, line, sizeof(line) - 1);
-	for (int i = 0; i <= STAT_DISCARDS; i++)
+	for (int i = 0; i <= STAT_FLUSHES; i++)
 		columns[i] = strtoull(next, &next, 10);
-	return columns[STAT_READS] + columns[STAT_WRITES] + columns[STAT_DISCARDS];
+	return columns[STAT_READS] + columns[STAT_WRITES] + columns[STAT_DISCARDS] + columns[STAT_FLUSHES];
 }
 
 static bool

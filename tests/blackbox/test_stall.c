@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "tests/kit/clockhold.h"
 #include "tests/kit/procs.h"
+#include "supervisor/workers/slow_flushes.h"
 #include "supervisor/workers/stall.h"
 #include "tests/kit/unit.h"
 #include "tests/kit/wire.h"
@@ -112,6 +113,7 @@ END_TEST
 static const struct scene slow_scenes[] = {
 	{ "touch write.block device.busy", SERVE, "ok\n" },
 	{ "touch flush.block device.busy", SERVE, "ok\n" },
+	{ "touch flush.block device.flushing", SERVE, "ok\n" },
 	{ "touch flush.block device.busy", REPLACE, "ok\n" },
 	{ "touch flush.block device.busy", STOP, "worker 0: down (stopping)" },
 };
@@ -155,7 +157,7 @@ START_TEST(a_slow_disk_is_healthy_until_it_stalls)
 		admin_wait_page(&brokers[i], "/healthz", slow_scenes[i].health);
 		admin_wait_page(&brokers[i], "/metrics", "logbroker_worker_waiting_for_disk{worker=\"0\"} 0\n");
 		ck_assert_int_eq(broker_count_log(&brokers[i], "is waiting for the disk"), 0);
-		admin_run(&brokers[i], "rm device.busy");
+		admin_run(&brokers[i], "rm device.*");
 	}
 	for (int i = 0; i < SLOW_SCENES; i++) {
 		admin_wait_page(&brokers[i], "/healthz", "worker 0: waiting for the disk");
@@ -203,6 +205,114 @@ START_TEST(a_stop_on_a_slow_disk_asks_systemd_for_more_time)
 	ck_assert_int_eq(broker_wait_exit(&broker, ADMIN_WAIT_MS), 0);
 	close(manager);
 	broker_end(&broker);
+}
+END_TEST
+
+/* Each flush of the broker takes 2.5 s. Returns a connection. */
+static int
+start_on_crawling_disk(struct broker *broker, const char *topics)
+{
+	broker_start(broker, &(struct broker_config){ .topics = topics, .environment = admin_stall_environment() });
+	admin_run(broker, "touch flush.crawl device.busy");
+	return wire_connect_tcp(broker->port);
+}
+
+static void
+append_until_logged(struct broker *broker, int fd, const char *text)
+{
+	int64_t until_ms = wire_now_ms() + ADMIN_WAIT_MS;
+
+	while (broker_count_log(broker, text) == 0 && wire_now_ms() < until_ms)
+		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), 0);
+	ck_assert_msg(broker_count_log(broker, text) == 1, "the log does not say '%s' once", text);
+}
+
+START_TEST(flushes_that_delay_producers_are_reported_until_they_are_fast)
+{
+	static struct broker broker;
+	int fd;
+
+	clockhold_stop();
+	clockhold_resume();
+	fd = start_on_crawling_disk(&broker, "t = 1\n[topic t]\nvisibility = durable\n");
+	append_until_logged(&broker, fd, "worker 0: the disk is slow");
+	admin_run(&broker, "logbroker status | grep -q '^NOTICE  *the disk is slow.*iostat'");
+	admin_run(&broker, "logbroker status | grep -q '^  *0 serving .*has a slow disk'");
+	admin_run(&broker, "logbroker status -o json | grep -q '\"slow_flushes\":true'");
+	admin_run(&broker, "logbroker status --check");
+	admin_wait_page(&broker, "/healthz", "ok\n");
+
+	admin_run(&broker, "rm flush.crawl");
+	for (int i = 0; i < 4 && !broker_wait_log(&broker, "no longer wait for a slow disk", 1500); i++) {
+		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), 0);
+		clockhold_stop();
+		clockhold_advance(SLOW_FLUSHES_OVER_S * 1000);
+		clockhold_resume();
+	}
+	append_until_logged(&broker, fd, "worker 0: producers no longer wait for a slow disk");
+	admin_run(&broker, "! logbroker status | grep -e 'disk is slow' -e 'slow disk'");
+	admin_wait_page(&broker, "/status.json", "\"slow_flushes\":false");
+	ck_assert_int_eq(broker_count_log(&broker, "the disk is slow"), 1);
+	close(fd);
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
+START_TEST(long_flushes_that_no_producer_awaits_are_not_reported)
+{
+	static struct broker broker;
+	int fd = start_on_crawling_disk(&broker, "t = 1\n[topic t]\nvisibility = written\n");
+	double before = broker_metric(&broker, "logbroker_fsync_duration_seconds_count", NULL);
+
+	for (; broker_metric(&broker, "logbroker_fsync_duration_seconds_count", NULL) < before + 4; usleep(50000))
+		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), 0);
+	admin_wait_page(&broker, "/status.json", "\"slow_flushes\":false");
+	ck_assert_int_eq(broker_count_log(&broker, "the disk is slow"), 0);
+	admin_run(&broker, "rm flush.crawl");
+	close(fd);
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
+/* A flush ends every `period_s`, `count` times. Then `calm_s` seconds pass. */
+static const struct {
+	int flush_ms, period_s, count, calm_s;
+	bool is_awaited, has_fast_appends, is_reported;
+} flush_series[] = {
+	{ 2500, 3, 3, 0, .is_awaited = true, .is_reported = true },
+	{ 2500, 3, 2, 0, .is_awaited = true },
+	{ 2500, 3, 9, 0, .is_awaited = false },
+	{ 900, 1, 9, 0, .is_awaited = true },
+	{ 20000, 20, 3, 0, .is_awaited = true, .is_reported = true },
+	{ 2500, 300, 3, 0, .is_awaited = true, .is_reported = true },
+	{ 2500, 300, 9, 0, .is_awaited = true, .has_fast_appends = true },
+	{ 2500, 3, 3, SLOW_FLUSHES_OVER_S - 1, .is_awaited = true, .has_fast_appends = true, .is_reported = true },
+	{ 2500, 3, 3, SLOW_FLUSHES_OVER_S, .is_awaited = true, .has_fast_appends = true },
+	{ 2500, 3, 3, SLOW_FLUSHES_IDLE_OVER_S - 1, .is_awaited = true, .is_reported = true },
+	{ 2500, 3, 3, SLOW_FLUSHES_IDLE_OVER_S, .is_awaited = true },
+};
+
+START_TEST(only_repeated_long_and_awaited_flushes_make_a_disk_slow)
+{
+	struct board_worker board = { 0 };
+	struct slow_flushes slow = { 0 };
+	int slow_s = flush_series[_i].period_s * flush_series[_i].count;
+
+	for (int second = 1; second <= slow_s + flush_series[_i].calm_s; second++) {
+		int64_t now_ns = (1000 + second) * (int64_t)CLOCK_NS_PER_S;
+		bool flush_ends = second <= slow_s && second % flush_series[_i].period_s == 0;
+
+		if (flush_ends)
+			board_observe(&board.fsync_duration, flush_series[_i].flush_ms * (int64_t)CLOCK_NS_PER_MS);
+		if (flush_ends && flush_series[_i].is_awaited)
+			board_set(&board.long_wait_ns, now_ns - CLOCK_NS_PER_S);
+		if (flush_ends || flush_series[_i].has_fast_appends)
+			board_add(&board.requests[BOARD_PRODUCE][CODEC_NONE], 1);
+		slow_flushes_watch(&slow, 0, &board, now_ns);
+	}
+	ck_assert_int_eq(slow_flushes_is_reported(&slow), flush_series[_i].is_reported);
 }
 END_TEST
 
@@ -279,5 +389,9 @@ main(void)
 	tcase_add_test(tests, a_stop_on_a_slow_disk_asks_systemd_for_more_time);
 	tcase_add_loop_test(tests, a_spinning_or_deadlocked_loop_does_not_wait_for_the_disk, 0, sizeof(loops) / sizeof(loops[0]));
 	tcase_add_test(tests, a_stall_does_not_time_out_a_half_read_request);
+	tcase_add_test(tests, flushes_that_delay_producers_are_reported_until_they_are_fast);
+	tcase_add_test(tests, long_flushes_that_no_producer_awaits_are_not_reported);
+	tcase_add_loop_test(tests, only_repeated_long_and_awaited_flushes_make_a_disk_slow, 0,
+	    sizeof(flush_series) / sizeof(flush_series[0]));
 	return broker_main(suite);
 }

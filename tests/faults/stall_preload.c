@@ -1,8 +1,8 @@
 /*
  * Preloaded into a broker. A file CALL.HOW in the current directory changes that call for as long as the file exists.
  * CALL is "write" or "flush". HOW is "sleep" (state S, as on FUSE), "block" (state D, as on a block device),
- * "slow" (state D for one second) or "abort". A call that begins to wait creates the directory "stalled".
- * The counters of every block device stand still, except while the file "device.busy" exists.
+ * "slow" (state D for one second), "crawl" (for 2.5 s) or "abort". A call that begins to wait creates the directory "stalled".
+ * The counters of every block device stand still, except while the file "device.busy" or "device.flushing" exists.
  */
 #undef _FORTIFY_SOURCE
 #include <fcntl.h>
@@ -45,13 +45,15 @@ stall_call(const char *call)
 	if (is_set(call, "abort"))
 		abort();
 	sleep_while_set(call, "sleep");
-	if (!is_set(call, "block") && !is_set(call, "slow"))
+	if (!is_set(call, "block") && !is_set(call, "slow") && !is_set(call, "crawl"))
 		return;
 	/* CLONE_VFORK keeps the caller in state D until the child exits. */
 	child = (pid_t)syscall(SYS_clone, (long)(CLONE_VFORK | SIGCHLD), 0L, 0L, 0L, 0L);
 	if (child == 0) {
 		if (is_set(call, "slow"))
 			sleep(1);
+		if (is_set(call, "crawl"))
+			usleep(2500000);
 		sleep_while_set(call, "block");
 		syscall(SYS_exit_group, 0);
 	}
@@ -61,11 +63,12 @@ stall_call(const char *call)
 static int
 open_counters(void)
 {
-	static int writes = 1;
+	static int writes = 1, flushes = 1;
 	int fd = memfd_create("counters", MFD_CLOEXEC);
 
 	writes += is_set("device", "busy");
-	dprintf(fd, "%8d %8d %8d %8d %8d 0 0 0 1 0 0\n", 7, 0, 56, 3, writes);
+	flushes += is_set("device", "flushing");
+	dprintf(fd, "%8d %8d %8d %8d %8d 0 0 0 1 0 0 0 0 0 0 %8d 0\n", 7, 0, 56, 3, writes, flushes);
 	lseek(fd, 0, SEEK_SET);
 	return fd;
 }

@@ -40,13 +40,17 @@ export class Broker {
 		await fs.rename(`${this.directory}/new`, `${this.directory}/${name}`);
 	}
 
-	/** A second start keeps the HTTP port. */
-	async start() {
+	/**
+	 * A second start keeps the HTTP port.
+	 * @param {import("node:child_process").SpawnOptions} options
+	 */
+	async start(options = {}) {
 		const config = `${this.directory}/broker.ini`;
 		await fs.writeFile(config, ["[broker]", "listen = 127.0.0.1:0", `http = ${this.http}`,
 			`control = ${this.directory}/control`, "workers = 2", this.setting,
 			`data_dir = ${this.directory}/data`, "[topics]", this.topics, ""].join("\n"));
-		this.process = spawn(`${this.directory}/logsupervisor`, ["-f", config], { stdio: ["ignore", "ignore", "pipe"] });
+		this.process = spawn(`${this.directory}/logsupervisor`, ["-f", config],
+			{ ...options, stdio: ["ignore", "ignore", "pipe"] });
 		this.exited = once(this.process, "exit");
 		[, this.listen, this.http] = await new Promise((resolve, reject) => {
 			let log = "";
@@ -58,6 +62,18 @@ export class Broker {
 			});
 		});
 		this.url = `http://${this.http}/`;
+	}
+
+	/** Restarts the broker on a disk whose flushes take 2.5 s; see tests/faults/stall_preload.c. */
+	async slowDownDisk() {
+		await this.stop();
+		await this.start({ cwd: this.directory, env: { ...process.env, LD_PRELOAD: `${build}/tests/faults/stall.so` } });
+		await fs.writeFile(`${this.directory}/device.busy`, "");
+		await fs.writeFile(`${this.directory}/flush.crawl`, "");
+	}
+
+	async speedUpDisk() {
+		await fs.rm(`${this.directory}/flush.crawl`);
 	}
 
 	async stop() {

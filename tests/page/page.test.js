@@ -101,6 +101,21 @@ describe("the live page", { concurrency: 6 }, () => {
 		});
 	});
 
+	it("names a slow disk and the next step", async (test) => {
+		const broker = await Broker.create(test, "events = 1\n[topic events]\nvisibility = durable");
+		await broker.slowDownDisk();
+		await withPage(broker.url, {}, async (page) => {
+			for (let i = 0; i < 10 && !(await page.textContent("#sentence")).includes("slow"); i++)
+				await broker.produce("events", 0, 1);
+			await broker.speedUpDisk();
+			await see(page, "#health.warning", "Serving, but the disk is slow: producers wait for flushes");
+			await see(page, "#advice", /^Next step: check the device of data_dir/);
+			await see(page, "#workers tbody", "serving, slow disk");
+			await see(page, FIRST_ROW, "open");
+			await takeScreenshot(page, "slow-disk");
+		});
+	});
+
 	it("shows a backup only after its report, and does not warn without max_backup_age", async (test) => {
 		const broker = await Broker.create(test, "events = 1");
 		await withPage(broker.url, {}, async (page) => {

@@ -1,7 +1,7 @@
 // Reads the broker's routes; logsupervisor(8) describes their members. URLs are relative, so a proxy may add a prefix.
 
 /**
- * @typedef {{worker: number, pid: ?number, state: string, failing: boolean, waiting_for_disk: boolean,
+ * @typedef {{worker: number, pid: ?number, state: string, failing: boolean, waiting_for_disk: boolean, slow_flushes: boolean,
  *     old_settings: boolean, old_program: boolean, heartbeat_age_seconds: ?number, connections: number,
  *     restarts: Record<string, number>, last_restart: ?{reason: string, unix_seconds: number}}} Worker
  * @typedef {{topic: string, partition: number, group: number, state: string, writes_refused: ?string, log_start: ?string,

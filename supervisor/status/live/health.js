@@ -22,6 +22,7 @@ const NEXT_STEPS = [
 	[/^worker /, 'the broker restarts the worker by itself; if it stays down, read "journalctl -u logbroker" for the cause'],
 	[/^partition /, 'read "journalctl -u logbroker" for the cause, and look it up under Storage in logbroker-operations(7)'],
 	[/^gateway /, 'read "journalctl -u logbroker -g gateway" for the cause'],
+	[/^the disk is slow/, 'check the device of data_dir and its other load with "iostat -x", or move to a faster disk'],
 	[/^the disk|^writes .*(disk|inodes|quota)/, 'free disk space; see "Free a full disk" in logbroker-operations(7)'],
 	[/refuses new connections/, 'run "journalctl -u logbroker -g max_connections" for the address with the most connections'],
 	[/refuses new followers/, 'run "logbroker clients" to look for a leak, or raise max_connections'],
@@ -70,6 +71,8 @@ function* listBackupWarnings({ overdue, age_known: isAgeKnown, age_seconds: seco
 function* listWarnings({ status, history, logs }, forecast) {
 	if (forecast.seconds < DISK_WARNING_S && !logs.some((log) => log.writes_refused === "space"))
 		yield forecast.seconds === 0 ? "the disk is full" : `the disk will be full in ${forecast.text}`;
+	if (status.workers.some((worker) => worker.slow_flushes))
+		yield "the disk is slow: producers wait for flushes of more than 1 s, and may time out";
 	const overtaken = logs.filter((log) => log.reader_overtaken).map((log) => `${log.topic}/${log.partition}`);
 	if (overtaken.length > 0) {
 		const place = overtaken.length === 1 ? overtaken[0] : format.count(overtaken.length, "partition");
@@ -119,7 +122,7 @@ export function judgeHealth(snapshot, forecast, topics, users) {
 	const [first, ...details] = [...problems, ...listWarnings(snapshot, forecast)];
 	if (!ready)
 		return { tone: "warning", sentence: `The broker is ${stopping ? "stopping" : "starting"}.`, details: problems };
-	const hasAdvice = problems.length > 0 || users.length > 0 || /^(unread records|the backup)/.test(first ?? "");
+	const hasAdvice = problems.length > 0 || users.length > 0 || /^(the disk is slow|unread records|the backup)/.test(first ?? "");
 	const advice = hasAdvice ? [...listAdvice(first, topics, users)] : [];
 	if (problems.length > 0)
 		return { tone: "bad", sentence: `Needs attention: ${first}.`, details, advice };

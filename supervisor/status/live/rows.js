@@ -31,6 +31,8 @@ export function describeWorker(worker) {
 		return { text: `${worker.failing ? "failing" : "down"} (${worker.state})`, tone: "bad" };
 	if ((worker.heartbeat_age_seconds ?? 0) >= SILENT_S)
 		return { text: "not responding", tone: "bad" };
+	if (worker.slow_flushes)
+		return { text: "serving, slow disk", tone: "warning" };
 	if (worker.old_settings || worker.old_program)
 		return { text: `serving, old ${worker.old_settings ? "settings" : "program"}`, tone: "warning" };
 	return { text: "serving", tone: "good" };
