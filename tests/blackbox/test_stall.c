@@ -259,6 +259,30 @@ START_TEST(flushes_that_delay_producers_are_reported_until_they_are_fast)
 }
 END_TEST
 
+/* After fast flushes, the worker's loop flushes for a lone producer. So it cannot look at that producer during the wait. */
+START_TEST(long_flushes_between_fast_ones_are_reported)
+{
+	static struct broker broker;
+	int fd;
+
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n[topic t]\nvisibility = durable\n", .in_memory = true,
+	    .environment = admin_stall_environment() });
+	admin_run(&broker, "touch device.busy");
+	fd = wire_connect_tcp(broker.port);
+	for (int round = 0; round < 6 && broker_count_log(&broker, "the disk is slow") == 0; round++) {
+		for (int i = 0; i < 100; i++)
+			ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), 0);
+		admin_run(&broker, "touch flush.crawl");
+		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), 0);
+		admin_run(&broker, "rm flush.crawl");
+	}
+	ck_assert(broker_wait_log(&broker, "the disk is slow", ADMIN_WAIT_MS));
+	close(fd);
+	broker_stop(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
 START_TEST(long_flushes_that_no_producer_awaits_are_not_reported)
 {
 	static struct broker broker;
@@ -390,6 +414,7 @@ main(void)
 	tcase_add_loop_test(tests, a_spinning_or_deadlocked_loop_does_not_wait_for_the_disk, 0, sizeof(loops) / sizeof(loops[0]));
 	tcase_add_test(tests, a_stall_does_not_time_out_a_half_read_request);
 	tcase_add_test(tests, flushes_that_delay_producers_are_reported_until_they_are_fast);
+	tcase_add_test(tests, long_flushes_between_fast_ones_are_reported);
 	tcase_add_test(tests, long_flushes_that_no_producer_awaits_are_not_reported);
 	tcase_add_loop_test(tests, only_repeated_long_and_awaited_flushes_make_a_disk_slow, 0,
 	    sizeof(flush_series) / sizeof(flush_series[0]));
