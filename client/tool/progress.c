@@ -11,6 +11,7 @@
 
 #include "client/shared/tool.h"
 #include "common/clock.h"
+#include "common/durable.h"
 
 enum { SAVE_INTERVAL_NS = CLOCK_NS_PER_S, PIPE_CHECK_MS = 10 };
 
@@ -101,7 +102,7 @@ save_positions(struct progress *progress)
 
 	if (output->fd < 0 || output->written_bytes == 0)
 		return checkpoint_save(&progress->checkpoint);
-	if (fdatasync(output->fd) != 0 && errno != EINVAL) {
+	if (durable_fdatasync(output->fd) != 0 && errno != EINVAL) {
 		tool_say("cannot flush standard output: %s; %s keeps its positions", strerror(errno), progress->checkpoint.path);
 		progress->flush_failed = true;
 	}

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
+#include "common/durable.h"
 #include "common/number.h"
 #include "common/signature.h"
 
@@ -145,5 +146,5 @@ shares_write(int fd, const struct place *place)
 	position_format_place(place, text);
 	snprintf(line, sizeof(line), "%-*.*s\n", SAVE_BYTES - 1, SAVE_BYTES - 1, text + strcspn(text, ":") + 1);
 	errno = ENOSPC;		/* for a short write */
-	return pwrite(fd, line, SAVE_BYTES, 0) == SAVE_BYTES && ftruncate(fd, SAVE_BYTES) == 0 ? fsync(fd) : -1;
+	return pwrite(fd, line, SAVE_BYTES, 0) == SAVE_BYTES && ftruncate(fd, SAVE_BYTES) == 0 ? durable_fsync(fd) : -1;
 }

@@ -45,7 +45,7 @@ test_helpers += %D%/conformance %D%/fake_worker
 %C%_conformance_LDADD = liblogbroker.la
 %C%_fake_worker_LDADD = libcommon.a
 
-test_scripts += %D%/old_kernel.sh
+test_scripts += %D%/old_kernel.sh %D%/aborted.sh
 test_helpers += %D%/linux_4_18
 %C%_linux_4_18_LDADD =
 

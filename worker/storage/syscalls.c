@@ -13,6 +13,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "common/durable.h"
 #include "worker/storage/store.h"
 
 static int
@@ -79,8 +80,8 @@ struct syscalls syscalls = {
 	.store_length = store_length,
 	.publish = store_end,
 	.publish_durable = store_end,
-	.fdatasync = fdatasync,
-	.fsync = fsync,
+	.fdatasync = durable_fdatasync,
+	.fsync = durable_fsync,
 	.sync_file_range = sync_file_range,
 	.rename = kernel_rename,
 	.unlink = kernel_unlink,

@@ -12,6 +12,7 @@
 #include "common/array.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
+#include "common/durable.h"
 #include "worker/storage/file.h"
 
 enum { LINE_BYTES = 512 };
@@ -221,7 +222,7 @@ catalog_write(struct catalog *catalog, const struct folder *backup)
 		return folder_fail(backup, "create", CATALOG_TEMPORARY_NAME);
 	catalog_sort(catalog);
 	print_lines(catalog, stream);
-	if (fflush(stream) != 0 || ferror(stream) || fsync(fileno(stream)) == -1 ||
+	if (fflush(stream) != 0 || ferror(stream) || durable_fsync(fileno(stream)) == -1 ||
 	    renameat(backup->fd, CATALOG_TEMPORARY_NAME, backup->fd, CATALOG_NAME) == -1)
 		result = folder_fail(backup, "write", CATALOG_NAME);
 	fclose(stream);

@@ -13,6 +13,7 @@
 
 #include "client/shared/tool.h"
 #include "common/clock.h"
+#include "common/durable.h"
 #include "worker/storage/file.h"
 
 int
@@ -112,7 +113,7 @@ flush_directory(const struct folder *folder, const char *name)
 	static atomic_bool reported;
 	int fd = openat(folder->fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-	if (fd != -1 && file_close(fd, fsync(fd)) == 0)
+	if (fd != -1 && file_close(fd, durable_fsync(fd)) == 0)
 		return TOOL_DONE;
 	if (errno != EACCES && !is_unsupported(errno))
 		return folder_fail(folder, "flush", name);
@@ -133,7 +134,7 @@ folder_flush(const struct folder *folder, const char *name)
 	fd = segment_open_regular(folder->fd, name, O_WRONLY);
 	if (fd == -1)
 		fd = segment_open_regular(folder->fd, name, O_RDONLY);
-	return fd != -1 && file_close(fd, fsync(fd)) == 0 ? TOOL_DONE : folder_fail(folder, "flush", name);
+	return fd != -1 && file_close(fd, durable_fsync(fd)) == 0 ? TOOL_DONE : folder_fail(folder, "flush", name);
 }
 
 DIR *
@@ -255,5 +256,5 @@ folder_write_gently(int fd, const void *bytes, size_t size, int64_t position)
 
 	if (segment_write(fd, bytes, size, position) == -1)
 		return -1;
-	return position % STEP_BYTES + (int64_t)size >= STEP_BYTES ? fdatasync(fd) : 0;
+	return position % STEP_BYTES + (int64_t)size >= STEP_BYTES ? durable_fdatasync(fd) : 0;
 }

@@ -11,6 +11,7 @@
 #include "client/shared/tool.h"
 #include "common/array.h"
 #include "common/crc32c.h"
+#include "common/durable.h"
 #include "worker/storage/file.h"
 #include "worker/storage/segment.h"
 
@@ -55,7 +56,7 @@ inventory_reset(const struct folder *stage)
 {
 	int fd = openat(stage->fd, INVENTORY_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
 
-	if (fd == -1 || file_close(fd, fsync(fd)) == -1)
+	if (fd == -1 || file_close(fd, durable_fsync(fd)) == -1)
 		return folder_fail(stage, "write", INVENTORY_NAME);
 	return folder_flush(stage, ".");
 }
@@ -88,7 +89,7 @@ int
 inventory_end(struct inventory *inventory)
 {
 	FILE *file = inventory->file;
-	bool is_durable = fflush(file) == 0 && !ferror(file) && fsync(fileno(file)) == 0;
+	bool is_durable = fflush(file) == 0 && !ferror(file) && durable_fsync(fileno(file)) == 0;
 	int result = is_durable ? TOOL_DONE : folder_fail(inventory->stage, "write", INVENTORY_NAME);
 
 	fclose(file);

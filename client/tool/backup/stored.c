@@ -9,6 +9,7 @@
 
 #include "client/shared/tool.h"
 #include "client/tool/backup/copy.h"
+#include "common/durable.h"
 #include "worker/storage/file.h"
 
 enum { THREADS_MAX = 32, DIRS_PER_THREAD = 8 };
@@ -109,7 +110,7 @@ stored_flush(const struct folder *top, const struct catalog *catalog, enum store
 	size_t count = 0;
 
 	tool_clear_progress();
-	if (syncfs(top->fd) == -1 && errno != ENOSYS)
+	if (durable_syncfs(top->fd) == -1 && errno != ENOSYS)
 		return folder_fail(top, "flush", "");
 	while (count < THREADS_MAX && count < catalog->count / DIRS_PER_THREAD &&
 	    pthread_create(&threads[count], NULL, flush_dirs, &flushing) == 0)

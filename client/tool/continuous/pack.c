@@ -7,6 +7,7 @@
 #include <zstd_errors.h>
 
 #include "common/bytes.h"
+#include "common/durable.h"
 #include "worker/storage/file.h"
 
 enum { FORMAT_VERSION = 1, HEAD_BYTES = 6, WINDOW_LOG_MAX = 23, OUTPUT_BYTES = 64 * 1024, INPUT_BYTES = 256 * 1024 };
@@ -87,7 +88,7 @@ pack_finish(struct pack *pack, const char *name)
 	pack_put(pack, &(struct pack_entry){ PACK_END, name, strlen(name), { 0 } });
 	compress_bytes(pack, "", 0, ZSTD_e_end);
 	ZSTD_freeCCtx(pack->context);
-	if (pack->error == 0 && (fsync(pack->fd) == -1 || renameat(dir_fd, pack->temporary, dir_fd, name) == -1))
+	if (pack->error == 0 && (durable_fsync(pack->fd) == -1 || renameat(dir_fd, pack->temporary, dir_fd, name) == -1))
 		pack->error = errno;
 	if (pack->fd != -1)
 		close(pack->fd);

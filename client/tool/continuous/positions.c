@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/shared/tool.h"
+#include "common/durable.h"
 #include "common/number.h"
 #include "worker/storage/file.h"
 
@@ -316,5 +317,5 @@ positions_write(const struct fileset *set, const struct fileset_file *tree, cons
 			return folder_fail(top, "set the owner or mode of", path + 1);
 	if (tree != NULL && set_access(top->fd, tree, &owner) == -1 && geteuid() == 0)
 		return folder_fail(top, "set the owner or mode of", "");
-	return syncfs(top->fd) == 0 ? TOOL_DONE : folder_fail(top, "flush", "");
+	return durable_syncfs(top->fd) == 0 ? TOOL_DONE : folder_fail(top, "flush", "");
 }

@@ -10,6 +10,7 @@
 #include "client/tool/continuous/rclone.h"
 #include "client/tool/continuous/trouble.h"
 #include "common/array.h"
+#include "common/durable.h"
 #include "common/number.h"
 #include "worker/storage/file.h"
 
@@ -380,7 +381,7 @@ copy_file(int from, const struct folder *to, const char *name)
 	for (int64_t position = 0; (n = segment_read(from, buffer, sizeof(buffer), position)) != 0; position += n)
 		if (n == -1 || folder_write_gently(fd, buffer, (size_t)n, position) == -1)
 			return file_close(fd, -1);
-	return file_close(fd, fsync(fd));
+	return file_close(fd, durable_fsync(fd));
 }
 
 static int
