@@ -51,9 +51,9 @@ count_disk_bytes() {
 	awk '{ printf "%.0f", $7 * 512 }' "/sys/block/$(basename "$(<loop)")/stat"
 }
 
-# Starts the broker with $topics and the write mode $mode.
+# Starts the broker with $topics and the write mode $mode. The cases test what holds when acknowledgements do not wait for the disk.
 start_in_mode() {
-	topics=$topics$'\n[log]\nwrite_mode = '$mode start_broker
+	topics=$topics$'\n[log]\nvisibility = written\nwrite_mode = '$mode start_broker
 }
 
 # start_topics PARTITIONS: the quiet topics share worker 0 with the busy one.
