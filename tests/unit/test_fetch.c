@@ -13,7 +13,7 @@
 #include "tests/kit/unit.h"
 #include "worker/requests/fetch.h"
 #include "worker/requests/find.h"
-#include "worker/storage/recent.h"
+#include "worker/storage/shadow.h"
 
 enum { RECORD_BYTES = 108, PAYLOAD_BYTES = 100, SEGMENT_BYTES = 1080 };
 
@@ -604,7 +604,7 @@ END_TEST
 
 /* ---- Recent appends ---- */
 
-enum { RECENT_RECORDS = RECENT_MAX_BYTES / RECORD_BYTES };
+enum { RECENT_RECORDS = SHADOW_RECENT_BYTES / RECORD_BYTES };
 
 static void
 begin_with_large_segments(void)
@@ -622,8 +622,8 @@ append_batch(int count)
 	size_t bytes;
 	uint8_t *records = logkit_batch(RECORD_CRC32C, partition_log_end(kit.p), count, PAYLOAD_BYTES, &bytes);
 
+	fetch_keep_recent(&lane);
 	ck_assert_int_eq(partition_append(kit.p, records, bytes, count), 0);
-	fetch_keep_recent(&lane, records);
 	fetch_wake_visible(&lane);
 	free(records);
 }
@@ -632,7 +632,7 @@ append_batch(int count)
 static bool
 send_answer(struct conn *conn, int64_t offset, int count)
 {
-	static uint8_t answer[4 * RECENT_MAX_BYTES];
+	static uint8_t answer[4 * SHADOW_RECENT_BYTES];
 	size_t bytes;
 	uint8_t *records = logkit_batch(RECORD_CRC32C, offset, count, PAYLOAD_BYTES, &bytes);
 	int fds[2], sendfiles = logkit_calls(CALL_SENDFILE);

@@ -14,7 +14,7 @@
 
 #include "tests/kit/unit.h"
 #include "worker/requests/output.h"
-#include "worker/storage/recent.h"
+#include "worker/storage/shadow.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
 
@@ -201,10 +201,10 @@ END_TEST
 static void
 make_recent(void)
 {
-	uint8_t bytes[RECENT_MAX_BYTES];
+	uint8_t bytes[SHADOW_RECENT_BYTES];
 
 	ck_assert_int_eq(pread(segment->fd, bytes, sizeof(bytes), 0), sizeof(bytes));
-	ck_assert_int_eq(shadow_add(&segment->recent, bytes, (struct index_mark){ 0, 0 }, (struct index_mark){ 1, sizeof(bytes) }), 0);
+	ck_assert_int_eq(shadow_add(&segment->shadow, bytes, (struct index_mark){ 0, 0 }, (struct index_mark){ 1, sizeof(bytes) }), 0);
 }
 
 /* The socket is so small that it takes only a part of most answers. */
@@ -216,7 +216,7 @@ START_TEST(recent_slices_go_out_in_any_pieces)
 	make_recent();
 	ck_assert_int_eq(setsockopt(sender, SOL_SOCKET, SO_SNDBUF, &(int){ 1 }, sizeof(int)), 0);
 	for (int i = 0; i < 200; i++) {
-		int64_t bytes = 1 + unit_random(&state) % RECENT_MAX_BYTES;
+		int64_t bytes = 1 + unit_random(&state) % SHADOW_RECENT_BYTES;
 
 		put_bytes(1 + unit_random(&state) % 400, &state);
 		put_slice(unit_random(&state) % 1000, bytes);

@@ -196,6 +196,7 @@ END_TEST
 
 START_TEST(an_entry_needs_all_records_after_the_durable_end)
 {
+	partition_keep_tail(kit.p, false);
 	logkit_append(&kit, 1, SIZE);
 	ck_assert(!journal_record());
 }
@@ -609,8 +610,6 @@ START_TEST(journaled_records_keep_their_times)
 
 	for (int i = 1; i <= COUNT; i++) {
 		logkit_wall_ms = first_ms + (int64_t)i * STEP_MS;
-		if (i != 3)
-			partition_keep_tail(kit.p, true);
 		logkit_append(&kit, 1, SIZE);
 		ck_assert(i == 2 || i == COUNT || journal_tail());
 	}

@@ -7,7 +7,7 @@
 #include "tests/kit/logkit.h"
 #include "tests/kit/unit.h"
 #include "worker/recovery/journal_set.h"
-#include "worker/storage/segment.h"
+#include "worker/storage/partition_state.h"
 #include "worker/storage/tail.h"
 
 enum { SIZE = 1000, RECORD = 8 + SIZE, FLUSHED = 2, END = 12, SEGMENT_BYTES = 1 << 17 };
@@ -23,7 +23,6 @@ commit_tail(void)
 	struct journal_entry entry;
 
 	ck_assert(partition_journal_begin(kit.p, &entry) && journal_add(&journal, &entry));
-	partition_keep_tail(kit.p, true);
 	ck_assert_int_eq(journal_commit(&journal), 0);
 	partition_journal_finish(kit.p, &entry);
 }
@@ -42,7 +41,6 @@ set_up(void)
 	partition_keep_tail(kit.p, true);
 	logkit_append(&kit, FLUSHED, SIZE);
 	partition_barrier_begin(kit.p, &flush);
-	partition_keep_tail(kit.p, true);
 	logkit_append(&kit, 1, SIZE);
 	partition_barrier_run(&flush);
 	ck_assert_int_eq(partition_barrier_finish(kit.p, &flush), 0);
@@ -139,12 +137,32 @@ END_TEST
 
 START_TEST(an_append_too_large_for_the_journal_displaces_nothing)
 {
-	logkit_append(&kit, 1, JOURNAL_RECORDS_MAX_BYTES);
+	logkit_append(&kit, 2, JOURNAL_RECORDS_MAX_BYTES);
 	partition_keep_tail(kit.p, true);
 	logkit_append(&kit, 1, SIZE);
 	fail_flush();
 	lose_unflushed(true);
 	expect_readable(END);
+}
+END_TEST
+
+/* Row 1: the records are in a frame that is not flushed yet, and are the first ones in the journal. */
+START_TEST(followers_that_come_and_go_displace_nothing)
+{
+	struct journal_entry entry;
+
+	if (_i == 1) {
+		ck_assert_int_eq(logkit_barrier(&kit), 0);
+		logkit_append(&kit, 1, SIZE);
+		ck_assert(partition_journal_begin(kit.p, &entry));
+	}
+	partition_keep_tail(kit.p, false);
+	partition_keep_recent(kit.p, true);
+	for (int i = 0; i <= SHADOW_RECENT_BYTES / RECORD; i++)
+		logkit_append(&kit, 1, SIZE);
+	partition_keep_recent(kit.p, false);
+	ck_assert_int_eq(kit.p->active->shadow.begin.offset, partition_flushed_end(kit.p));
+	ck_assert_int_eq(kit.p->active->shadow.end.offset, END + _i);
 }
 END_TEST
 
@@ -216,6 +234,7 @@ main(void)
 		tcase_add_loop_test(tests, a_failed_log_serves_records_that_its_segment_lost, 0, 2);
 		tcase_add_test(tests, a_loss_that_no_flush_has_reported_reaches_no_reader);
 		tcase_add_test(tests, an_append_too_large_for_the_journal_displaces_nothing);
+		tcase_add_loop_test(tests, followers_that_come_and_go_displace_nothing, 0, 2);
 		tcase_add_test(tests, answers_that_began_before_the_failure_stay_intact);
 		tcase_add_loop_test(tests, the_next_worker_serves_records_that_it_cannot_restore, 0,
 		    sizeof(restarts) / sizeof(restarts[0]));

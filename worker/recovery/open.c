@@ -154,6 +154,7 @@ new_partition(const struct recovery *r)
 	p->dir_fd = r->dir_fd;
 	p->device = find_device(r->dir_fd);
 	p->may_journal = may_journal(r, p->device);
+	p->keeps_tail = p->may_journal && p->settings.durable_only;
 	manifest_writer_init(&p->manifest, &r->survey->manifest, r->survey->file_bytes);
 	if (r->survey->file_bytes == -1)
 		p->manifest_retry_ns = clock_now_ns() + CLOCK_NS_PER_S;

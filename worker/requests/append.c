@@ -75,6 +75,7 @@ begin_append(struct lane *lane)
 	if (append->bytes == stage_bytes(lane) && append->bytes == (size_t)lane->draft.end.position)
 		append->draft = &lane->draft;
 	append->records = stage_lend(lane, append->bytes);
+	fetch_keep_recent(lane);
 	partition_append_begin(lane->log, append);
 	index_draft_restart(&lane->draft, &append->index, append->segment->bytes + (int64_t)append->bytes);
 }
@@ -89,7 +90,6 @@ finish_append(struct lane *lane)
 	worker_end_disk_call(lane->worker);
 	lane->append_batches = 0;
 	if (error == 0) {
-		fetch_keep_recent(lane, lane->append.records);
 		append_assign_offsets(lane, batches, lane->append.count, (int64_t)lane->append.bytes);
 	} else if (failed_meanwhile) {
 		stage_refuse(lane, SIZE_MAX);

@@ -19,8 +19,8 @@ void fetch_wake_due(struct lane *lane);
 /* The same, after counting the bytes that have become visible. */
 void fetch_wake_visible(struct lane *lane);
 
-/* Call after each successful append: keeps a copy of it if readers follow the end of the log (recent.h). */
-void fetch_keep_recent(struct lane *lane, const uint8_t *records);
+/* Call before each append: makes the log keep a copy of it if readers follow the end (tail.h). */
+void fetch_keep_recent(struct lane *lane);
 /* Frees all copies. Call it with each heartbeat, so that idle partitions give up their place. */
 void fetch_free_recent(struct worker *worker);
 

@@ -244,7 +244,6 @@ choose_file(struct lane *lane)
 static void
 join_frame(struct journaling_file *file, struct lane *lane, const struct journal_entry *entry)
 {
-	partition_keep_tail(lane->log, true);
 	commit_begun(&lane->commit);
 	lane->journal.entry = *entry;
 	SLIST_INSERT_HEAD(&file->writing, lane, journal.writing);
@@ -282,8 +281,7 @@ fill_frame(struct journaling_file *file)
 void
 journaling_flush_due(struct lane *lane)
 {
-	struct journal_entry entry;
-	bool small = wants_flush(lane) && partition_journal_begin(lane->log, &entry);
+	bool small = wants_flush(lane) && partition_fits_journal(lane->log);
 	struct journaling_file *file = small ? choose_file(lane) : NULL;
 
 	if (file == NULL) {

@@ -6,7 +6,7 @@
 #include <sys/param.h>
 #include <sys/socket.h>
 
-#include "worker/storage/recent.h"
+#include "worker/storage/shadow.h"
 
 enum {
 	FIRST_BYTES = 256,
@@ -174,7 +174,7 @@ static enum output_state
 send_joined(struct output *output, int fd, size_t size, size_t *budget)
 {
 	struct slice *slice = &output->slices[output->slice_head].slice;
-	uint8_t joined[JOINED_BYTES + RECENT_MAX_BYTES];
+	uint8_t joined[JOINED_BYTES + SHADOW_RECENT_BYTES];
 	ssize_t n;
 
 	memcpy(joined, output->bytes + output->head, size);

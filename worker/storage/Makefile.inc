@@ -9,4 +9,4 @@ libstorage_a_SOURCES += \
 	%D%/roll.c %D%/roll.h %D%/scan.c %D%/scan.h %D%/segment.c %D%/segment.h \
 	%D%/segments.c %D%/segments.h %D%/slice.c %D%/slice.h %D%/steps.c %D%/steps.h %D%/store.c %D%/store.h \
 	%D%/syscalls.c %D%/syscalls.h %D%/unwritten.c %D%/unwritten.h %D%/upkeep.c \
-	%D%/recent.c %D%/recent.h %D%/times.c %D%/times.h
+	%D%/times.c %D%/times.h

@@ -11,6 +11,9 @@
 #include "common/record.h"
 #include "worker/storage/index.h"
 
+/* Up to this size, an answer from the shadow is one system call. A shadow that only serves followers is no larger. */
+enum { SHADOW_RECENT_BYTES = 16 * 1024 };
+
 /* A zeroed shadow is empty. */
 struct shadow {
 	struct index_mark begin, end;

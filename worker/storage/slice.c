@@ -94,10 +94,10 @@ slice_peek(const struct slice *slice)
 {
 	const struct segment *segment = slice->segment;
 
-	if (shadow_bytes_from(&segment->recent, slice->position) < slice->bytes ||
+	if (slice->bytes > MIN(count_shadowed(slice), SHADOW_RECENT_BYTES) ||
 	    slice->position + slice->bytes > segment->cut_position)
 		return NULL;
-	return shadow_at(&segment->recent, slice->position);
+	return shadow_at(&segment->shadow, slice->position);
 }
 
 int

@@ -31,7 +31,7 @@ int64_t slice_bytes_in_memory(const struct slice *slice);
  */
 ssize_t slice_send(struct slice *slice, int socket_fd, int64_t bytes);
 
-/* The whole slice in the segment's recent appends (recent.h), valid until the next append; NULL if it is not there. */
+/* A small slice in the segment's shadow, valid until the log changes; NULL if it is large or not all there. */
 const uint8_t *slice_peek(const struct slice *slice);
 
 /* Does the file still hold all of it? Asked before its bytes are announced. Returns 0, or -1 with errno (EIO: it is shorter). */

@@ -1,37 +1,77 @@
-/* The records after the durable end, see tail.h. */
+/* The last records of a log in memory, see tail.h. */
 #include "worker/storage/tail.h"
 
 #include <string.h>
 
 #include "worker/storage/partition_state.h"
 
+/* Both the running flush and the next one may cover the largest entry. */
+enum { UNFORCED_MAX_BYTES = 2 * JOURNAL_RECORDS_MAX_BYTES };
+
+static bool
+holds_journaled(const struct partition *p)
+{
+	return p->journaled_end > p->flushed_end;
+}
+
 void
 partition_keep_tail(struct partition *p, bool keep)
 {
-	p->tail_bytes = 0;
 	p->keeps_tail = keep && p->may_journal;
+}
+
+/* The recovery of a failed log may have put journaled records into the shadow. */
+void
+partition_keep_recent(struct partition *p, bool keep)
+{
+	p->keeps_recent = keep;
+	if (!keep && !p->keeps_tail && !holds_journaled(p) && !p->failed)
+		shadow_free(&p->active->shadow);
 }
 
 void
 partition_extend_tail(struct partition *p, const uint8_t *records, size_t bytes)
 {
 	struct segment *active = p->active;
-	bool displaces_journaled = p->flushed_end < p->durable_end && active->shadow.end.offset != active->appended.offset;
+	struct shadow *shadow = &active->shadow;
 
-	p->tail_bytes += bytes;
-	if (!p->keeps_tail || p->tail_bytes > JOURNAL_RECORDS_MAX_BYTES || displaces_journaled ||
-	    shadow_add(&active->shadow, records, active->appended, (struct index_mark){ active->end, active->bytes }) == -1)
-		partition_keep_tail(p, false);
+	if (partition_unforced_bytes(p) > UNFORCED_MAX_BYTES)
+		p->keeps_tail = false;
+	if (holds_journaled(p)) {
+		if (!p->keeps_tail || shadow->end.offset != active->appended.offset)
+			return;
+	} else if (!p->keeps_tail) {
+		if (!p->keeps_recent || bytes > SHADOW_RECENT_BYTES)
+			return;
+		if (active->bytes - shadow->begin.position > SHADOW_RECENT_BYTES)
+			shadow->begin = shadow->end = (struct index_mark){ 0 };
+	}
+	shadow_add(shadow, records, active->appended, (struct index_mark){ active->end, active->bytes });
 }
 
 bool
-partition_journal_begin(const struct partition *p, struct journal_entry *entry)
+partition_fits_journal(const struct partition *p)
 {
-	size_t bytes = (size_t)(p->active->bytes - p->durable_position);
+	int64_t bytes = partition_unforced_bytes(p);
+
+	if (!p->may_journal || p->failed || p->uncut)
+		return false;
+	if (bytes == 0 || bytes > JOURNAL_RECORDS_MAX_BYTES)
+		return false;
+	return shadow_bytes_from(&p->active->shadow, p->durable_position) == bytes &&
+	    times_view_from(&p->active->index.times, p->durable_end).count > 0;
+}
+
+bool
+partition_journal_begin(struct partition *p, struct journal_entry *entry)
+{
+	size_t bytes = (size_t)partition_unforced_bytes(p);
 	struct times times = times_view_from(&p->active->index.times, p->durable_end);
 
-	if (p->failed || p->uncut || bytes == 0 || bytes != p->tail_bytes || times.count == 0)
+	if (!partition_fits_journal(p))
 		return false;
+	p->journaled_end = p->active->end;
+	p->keeps_tail = true;
 	*entry = (struct journal_entry){ .name = p->name, .format = p->settings.record_format,
 		.continues = p->flushed_end < p->durable_end, .base = p->active->base, .offset = p->durable_end,
 		.end_offset = p->active->end, .position = p->durable_position, .bytes = bytes,

@@ -1,6 +1,6 @@
 /*
- * A log's side of the journal: the tail is the records for its next entry. They are in the segment's shadow (shadow.h) from
- * their append until the segment is flushed. Only for the thread that owns the partition.
+ * Decides which appends go into the active segment's shadow (shadow.h), and describes them for the journal. The shadow keeps
+ * journaled records until the segment is flushed. Without those it is only a cache. Only for the thread that owns the partition.
  */
 #ifndef WORKER_TAIL_H
 #define WORKER_TAIL_H
@@ -9,17 +9,23 @@
 
 struct partition;
 
-/* Begins an empty tail. With `keep`, later appends are copied into it until they exceed JOURNAL_RECORDS_MAX_BYTES. */
+/* With `keep`, later appends are copied for the journal, until the bytes after the durable end are too many for it. */
 void partition_keep_tail(struct partition *partition, bool keep);
+
+/* With `keep`, the last SHADOW_RECENT_BYTES of later appends are copied for readers. Without it, that copy is freed. */
+void partition_keep_recent(struct partition *partition, bool keep);
 
 /* Call after each successful append. */
 void partition_extend_tail(struct partition *partition, const uint8_t *records, size_t bytes);
 
+/* Returns true if one entry can hold all records after the durable end. Otherwise they need a flush of the segment. */
+bool partition_fits_journal(const struct partition *partition);
+
 /*
- * Describes all records after the durable end. The entry borrows the shadow until the next append. Returns false if
- * only a flush of the segment can make them durable. No flush or roll may run between this call and finish.
+ * Describes those records, or returns false if they do not fit. The entry borrows from the log until the next append. No flush
+ * or roll may run between this call and finish.
  */
-bool partition_journal_begin(const struct partition *partition, struct journal_entry *entry);
+bool partition_journal_begin(struct partition *partition, struct journal_entry *entry);
 
 /* The journal has flushed the entry: moves the durable end, unless the partition has failed meanwhile. */
 void partition_journal_finish(struct partition *partition, const struct journal_entry *entry);
