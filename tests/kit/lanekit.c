@@ -142,7 +142,6 @@ open_lane(enum log_visibility visibility, int64_t retention_bytes, int64_t segme
 		.max_fetch_wait_ns = 60 * S, .now_ns = clock_now_ns(), .threads = JOBS_THREADS_MIN };
 	lane = (struct lane){ .worker = &worker, .topic = &topic, .log = kit.p, .slot = &slot, .name = "t-0" };
 	lane.visible_bytes = partition_visible_bytes(lane.log);
-	commit_init(&lane.commit, 0, 0, partition_log_end(lane.log));
 }
 
 void
@@ -283,7 +282,7 @@ open_with_much_unforced(void)
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
 	logkit_append(&kit, 9, 1 << 20);
 	lane.visible_bytes = partition_visible_bytes(lane.log);
-	commit_written(&lane.commit, partition_log_end(lane.log), false, worker.now_ns);
+	commit_written(&lane);
 }
 
 void

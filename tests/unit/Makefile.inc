@@ -40,6 +40,7 @@ suites += %D%/test_journaling
 %C%_test_journaling_SOURCES = %D%/test_journaling.c tests/kit/lanekit.h tests/kit/lanekit.c
 suites += %D%/test_gather
 suites += %D%/test_backlog %D%/test_pace
+%C%_test_commit_SOURCES = %D%/test_commit.c tests/kit/lanekit.h tests/kit/lanekit.c
 %C%_test_pace_SOURCES = %D%/test_pace.c tests/kit/lanekit.h tests/kit/lanekit.c
 %C%_test_produce_SOURCES = %D%/test_produce.c tests/kit/lanekit.h tests/kit/lanekit.c
 %C%_test_produce_LDFLAGS = $(logkit_ldflags) -Wl,--wrap=partition_roll_begin,--wrap=malloc,--wrap=calloc,--wrap=realloc
@@ -86,6 +87,7 @@ logkit_ldflags = $(AM_LDFLAGS) -Wl,--wrap=clock_now_ns,--wrap=clock_wall_ms
 %C%_test_mapped_LDFLAGS = $(logkit_ldflags)
 %C%_test_mapping_LDFLAGS = $(logkit_ldflags)
 %C%_test_opening_LDFLAGS = $(logkit_ldflags)
+%C%_test_commit_LDFLAGS = $(logkit_ldflags)
 %C%_test_pace_LDFLAGS = $(logkit_ldflags)
 %C%_test_partition_LDFLAGS = $(logkit_ldflags)
 %C%_test_recovery_LDFLAGS = $(logkit_ldflags)

@@ -229,7 +229,7 @@ START_TEST(D03_a_released_log_is_forced_as_far_as_the_board_says)
 	ck_assert_int_eq(partition_durable_end(lane.log), durable_end);
 	ck_assert_int_eq(partition_unforced_bytes(lane.log), (RECORDS - durable_end) * RECORD_BYTES);
 	expect_board(BOARD_OPEN, RECORDS, durable_end);
-	ck_assert_int_eq(commit_due(&lane.commit, worker.now_ns), _i == 0);
+	ck_assert_int_eq(commit_choose(&lane) == COMMIT_IDLE, _i == 0);
 	end();
 }
 END_TEST
@@ -361,7 +361,7 @@ START_TEST(a_failed_log_is_opened_again_until_it_works)
 	ck_assert_int_eq(unit_open_descriptors(), fds);
 	expect_board(BOARD_OPEN, RECORDS + 2, RECORDS + 2);
 	ck_assert_int_eq(lane.visible_bytes, (RECORDS + 2) * RECORD_BYTES);
-	ck_assert_int_eq(lane.commit.durable_end, RECORDS + 2);
+	ck_assert_int_eq(partition_durable_end(lane.log), RECORDS + 2);
 	ck_assert_int_eq(retained, 2);
 	worker.now_ns += 1000 * S;
 	opening_start_due(&lane);

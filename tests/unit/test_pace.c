@@ -100,7 +100,7 @@ START_TEST(a_small_batch_passes_a_paused_producer_only_while_its_log_is_quiet)
 	worker.disks[0].backlog.staged_bytes = 100 * MIB;	/* of other logs */
 	ck_assert(send_batch());
 	run_all();
-	commit_want_written(&lane.commit);
+	commit_want_written(&lane);
 	ck_assert(!send_batch());
 	step(&lane, JOB(FLUSH));
 	run_all();
@@ -146,8 +146,7 @@ static void
 flush_neighbour(struct lane *neighbour, struct logkit *its_kit)
 {
 	ck_assert_int_eq(logkit_try_append(its_kit, 1, PAYLOAD_BYTES), 0);
-	commit_written(&neighbour->commit, partition_log_end(neighbour->log), false, worker.now_ns);
-	commit_want_written(&neighbour->commit);
+	commit_want_written(neighbour);
 	flush_start_due(neighbour);
 }
 
@@ -161,7 +160,6 @@ START_TEST(a_flush_gets_its_turn_each_time_that_it_waits)
 	logkit_open(&its_kit);
 	open_large();
 	neighbour = (struct lane){ .worker = &worker, .topic = &topic, .log = its_kit.p, .slot = &its_slot, .name = "t-1" };
-	commit_init(&neighbour.commit, 0, 0, 0);
 	worker.idle_flushes = JOBS_THREADS_MIN - 3;	/* leaves one turn */
 	for (int round = 1; round <= 3; round++) {
 		produce(1, CODEC_ACK_WRITTEN);

@@ -668,7 +668,7 @@ END_TEST
 START_TEST(D03_what_nobody_waits_for_is_the_next_workers_to_force)
 {
 	open_lane(LOG_VISIBLE_WRITTEN, 0, 0);
-	lane.commit.flush_records = 1;
+	topic.log.flush_records = 1;
 	worker.state = WORKER_DRAINING;
 	produce(1, CODEC_ACK_WRITTEN);
 	step_woken(&worker);

@@ -32,7 +32,6 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 {
 	int64_t durable_end = partition_durable_end(lane->log);
 	int64_t end_offset = partition_log_end(lane->log) - records;
-	bool wanted = partition_wants_point(lane->log);
 
 	lane_publish(lane);
 	pace_count(lane);
@@ -45,16 +44,14 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 		reply->end_offset = end_offset;
 		if (waits_for_force(lane, reply) && end_offset > durable_end) {
 			reply_queue_append(&lane->to_force, reply);
-			wanted = true;
 			gather_note_request(&lane->worker->journaling.gather);
 		} else {
 			lane_answer(lane, reply, CODEC_NONE);
 		}
 	}
-	if (end_offset > durable_end)
-		commit_written(&lane->commit, end_offset, wanted, lane->worker->now_ns);
-	else
-		commit_written_durable(&lane->commit, durable_end);
+	commit_written(lane);
+	if (partition_wants_point(lane->log))
+		commit_want_written(lane);
 	fetch_wake_visible(lane);
 	retain_appended(lane);
 }

@@ -1,7 +1,7 @@
 /*
- * Group commit as pure policy: when must a partition's next barrier begin, and whom does it answer? No threads, no
- * I/O, no clock of its own. There is no timer that makes a group: a barrier begins as soon as somebody waits and none
- * is under way, and whatever arrives while it runs is the next group; so the load sizes the groups.
+ * Group commit: decides whether a partition needs a flush now, and of which kind. It starts no job and reads no clock. A flush
+ * begins as soon as a producer waits and none is running. The requests that arrive meanwhile form the next group, so the load
+ * sizes the groups. partition.h defines the ends of a log.
  */
 #ifndef WORKER_COMMIT_H
 #define WORKER_COMMIT_H
@@ -9,40 +9,43 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct journaling_file;
+struct lane;
+
+/* Zero-initialise it when the log is opened. */
 struct commit {
-	int64_t flush_interval_ns;	/* 0 = off: a barrier begins at most this long after the oldest unforced write */
-	int64_t flush_records;		/* 0 = off: a barrier begins with so many unforced records */
-	int64_t written_end;
-	int64_t durable_end;
-	int64_t wanted_end;		/* somebody waits for everything below it */
-	bool running;			/* a barrier, or a roll, which is one as well */
+	int64_t wanted_end;		/* the records before it are due for a flush, even if no producer waits */
+	bool running;			/* a flush of the segment, a roll, or a frame of the journal */
 	int64_t running_end;		/* what it will make durable */
 	int64_t oldest_ns;		/* when the oldest unforced record was written; 0 = none is unforced */
-	int64_t next_oldest_ns;		/* the same of those that the running barrier does not cover; 0 = none */
+	int64_t next_oldest_ns;		/* the same of those that the running flush does not cover; 0 = none */
 };
 
-/* A log whose records below `end` are all durable. */
-void commit_init(struct commit *commit, int64_t flush_interval_ns, int64_t flush_records, int64_t end);
+enum commit_way {
+	COMMIT_NONE,	/* no flush may start; the end of a job asks again */
+	COMMIT_LATER,	/* none is due before commit_deadline_ns */
+	COMMIT_JOURNAL,	/* an entry in the next frame of commit_find_journal */
+	COMMIT_SMALL,	/* a flush of the segment, only because no journal takes frames */
+	COMMIT_SEGMENT,	/* a flush of the segment, for which a producer waits */
+	COMMIT_IDLE,	/* a flush of the segment, for which no producer waits */
+};
 
-/* Records up to `end` have been written at `now_ns`; `wanted`: a producer waits until they are durable. */
-void commit_written(struct commit *commit, int64_t end, bool wanted, int64_t now_ns);
+enum commit_way commit_choose(struct lane *lane);
 
-/* Records up to `end` have been written and forced in one: a roll has carried them. */
-void commit_written_durable(struct commit *commit, int64_t end);
+/* Returns the file for the lane's next entry, or NULL if that file takes no frames. */
+struct journaling_file *commit_find_journal(struct lane *lane);
+
+/* Returns when flush_interval makes a flush due, or INT64_MAX. */
+int64_t commit_deadline_ns(const struct lane *lane);
+
+/* Call after the log end has moved. */
+void commit_written(struct lane *lane);
 
 /* Makes a flush due for the records written so far. */
-void commit_want_written(struct commit *commit);
+void commit_want_written(struct lane *lane);
 
-/* Must a barrier begin now? Never while one is running. */
-bool commit_due(const struct commit *commit, int64_t now_ns);
-
-/* When the flush interval will make a barrier due; INT64_MAX when it never will. */
-int64_t commit_deadline_ns(const struct commit *commit);
-
-/* A barrier begins that covers everything written. */
-void commit_begun(struct commit *commit);
-
-/* It has ended: everything below `durable_end` is durable (after a failure: as much as before). */
-void commit_ended(struct commit *commit, int64_t durable_end);
+/* Call these around each flush, roll or frame. It covers all records written before it began, unless it fails. */
+void commit_begun(struct lane *lane);
+void commit_ended(struct lane *lane);
 
 #endif

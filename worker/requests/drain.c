@@ -12,7 +12,7 @@ drain_begin_pass(struct worker *worker)
 	worker->points_until_ns = worker->now_ns + POINTS_NS;
 	for (int32_t i = 0; i < worker->lane_count; i++) {
 		worker->lanes[i].passage = LANE_FORCED_TO;
-		worker->lanes[i].passage_end = worker->lanes[i].commit.written_end;
+		worker->lanes[i].passage_end = worker->lanes[i].log == NULL ? 0 : partition_log_end(worker->lanes[i].log);
 	}
 }
 
@@ -73,7 +73,7 @@ drain_force_all(struct worker *worker)
 
 		if (!lane_writable(lane))
 			continue;
-		if (lane->commit.written_end > partition_flushed_end(lane->log))
+		if (partition_log_end(lane->log) > partition_flushed_end(lane->log))
 			flush_start(lane);
 		if (lane->commit.running || lane->upkeep_running || lane->append_batches > 0)
 			finished = false;

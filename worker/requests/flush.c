@@ -39,7 +39,7 @@ flush_fail_partition(struct lane *lane)
 void
 flush_begun(struct lane *lane)
 {
-	commit_begun(&lane->commit);
+	commit_begun(lane);
 	lane->pace.flush_began_ns = lane->worker->now_ns;
 	atomic_store_explicit(&lane->slot->forcing, 1, memory_order_release);
 }
@@ -47,7 +47,7 @@ flush_begun(struct lane *lane)
 void
 flush_ended(struct lane *lane)
 {
-	commit_ended(&lane->commit, partition_durable_end(lane->log));
+	commit_ended(lane);
 	if (partition_failed(lane->log)) {
 		flush_fail_partition(lane);
 		return;
@@ -144,26 +144,25 @@ start_idle_flush(struct lane *lane)
 	}
 }
 
-void
+enum commit_way
 flush_start_due(struct lane *lane)
 {
-	bool awaited = lane->to_force.first != NULL;
+	enum commit_way way = commit_choose(lane);
 
-	if (!lane_writable(lane) || !rules_may_start(lane, awaited ? JOB_FLUSH : JOB_IDLE_FLUSH))
-		return;
-	if (!commit_due(&lane->commit, lane->worker->now_ns) && !pace_wants_flush(lane))
-		lane_wake_at(lane, commit_deadline_ns(&lane->commit));
-	else if (awaited)
-		flush_start(lane);
-	else
+	if (way == COMMIT_LATER)
+		lane_wake_at(lane, commit_deadline_ns(lane));
+	else if (way == COMMIT_SMALL || way == COMMIT_SEGMENT)
+		submit_barrier(lane, barrier_done);
+	else if (way == COMMIT_IDLE)
 		start_idle_flush(lane);
+	return way;
 }
 
 void
 flush_request_all(struct worker *worker)
 {
 	for (int32_t i = 0; worker->state == WORKER_SERVING && i < worker->lane_count; i++) {
-		commit_want_written(&worker->lanes[i].commit);
+		commit_want_written(&worker->lanes[i]);
 		lane_wake(&worker->lanes[i], JOB(FLUSH));
 	}
 }

@@ -7,8 +7,8 @@
 /* Starts a flush of everything written to the segment, if the rules allow it. */
 void flush_start(struct lane *lane);
 
-/* Starts a flush if one is due; otherwise sets the worker's flush deadline. */
-void flush_start_due(struct lane *lane);
+/* Starts the flush of the segment that commit_choose asks for, or sets the lane's alarm. Returns that choice. */
+enum commit_way flush_start_due(struct lane *lane);
 
 /* Makes a flush due for all written records. A worker that leaves or stops ignores this: it or its replacement flushes anyway. */
 void flush_request_all(struct worker *worker);

@@ -224,27 +224,11 @@ finish_commit(struct job *job)
 	gather_note_answers(&file->worker->journaling.gather, producers, file->duration_ns, file->worker->now_ns);
 }
 
-static bool
-wants_flush(const struct lane *lane)
-{
-	return lane->to_force.first != NULL && lane_writable(lane) && rules_may_start(lane, JOB_FLUSH);
-}
-
-/* Returns the file for the lane's next entry, or NULL if that file takes no frames. */
-static struct journaling_file *
-choose_file(struct lane *lane)
-{
-	struct journaling *j = &lane->worker->journaling;
-	struct journaling_file *file = lane_needs_journal(lane) ? lane->journal.file : &j->files[j->current];
-
-	return file->state == JOURNALING_OPEN || file->state == JOURNALING_CLOSING ? file : NULL;
-}
-
 /* From here to finish_commit, the rules see a running flush. */
 static void
 join_frame(struct journaling_file *file, struct lane *lane, const struct journal_entry *entry)
 {
-	commit_begun(&lane->commit);
+	commit_begun(lane);
 	lane->journal.entry = *entry;
 	SLIST_INSERT_HEAD(&file->writing, lane, journal.writing);
 	if (lane->journal.file == file)
@@ -264,7 +248,8 @@ fill_frame(struct journaling_file *file)
 	struct lane *lane;
 
 	while ((lane = STAILQ_FIRST(&file->waiting)) != NULL) {
-		if (choose_file(lane) == file && wants_flush(lane) && partition_journal_begin(lane->log, &entry)) {
+		if (commit_choose(lane) == COMMIT_JOURNAL && commit_find_journal(lane) == file &&
+		    partition_journal_begin(lane->log, &entry)) {
 			if (journal_add(&file->journal, &entry))
 				join_frame(file, lane, &entry);
 			else if (SLIST_EMPTY(&file->writing))
@@ -281,13 +266,13 @@ fill_frame(struct journaling_file *file)
 void
 journaling_flush_due(struct lane *lane)
 {
-	bool small = wants_flush(lane) && partition_fits_journal(lane->log);
-	struct journaling_file *file = small ? choose_file(lane) : NULL;
+	enum commit_way way = flush_start_due(lane);
 
-	if (file == NULL) {
-		lane->worker->journaling.small_flushes += small;
-		flush_start_due(lane);
-	} else if (!lane->journal.waits) {
+	if (way == COMMIT_SMALL) {
+		lane->worker->journaling.small_flushes++;
+	} else if (way == COMMIT_JOURNAL && !lane->journal.waits) {
+		struct journaling_file *file = commit_find_journal(lane);
+
 		if (STAILQ_EMPTY(&file->waiting))
 			STAILQ_INIT(&file->waiting);
 		STAILQ_INSERT_TAIL(&file->waiting, lane, journal.waiting);

@@ -1,6 +1,6 @@
 /*
- * Group commit across partitions: decides which flushes go through the worker's journals, and runs their jobs, one at a time
- * for each file.
+ * Group commit across partitions: keeps the worker's journals, and runs their jobs, one at a time for each file. commit.h decides
+ * which flushes go through them.
  *
  *   ABSENT --(enough small flushes: create)--> OPEN --(full, old, failed, or the worker leaves)--> EMPTYING
  *                                               +----(nearly full or old, and the other file is OPEN)--> CLOSING --> EMPTYING
@@ -46,6 +46,7 @@ struct journaling_file {
 struct journaling {
 	struct journal_owner owner;
 	int64_t small_flushes;		/* since a file was last removed or could not be created */
+	int64_t awaited_ns;		/* when a flush for which a producer waits last began or ended */
 	int64_t create_ns;		/* no attempt before this time */
 	int noted_error;		/* errno of the last notice, which is not repeated */
 	struct gather gather;
@@ -62,7 +63,7 @@ struct journaling_lane {
 	struct journal_entry entry;	/* the last one since the log was opened, or zeros; its pointers are not valid */
 };
 
-/* Queues the lane for the next frame if producers wait for a few bytes. Otherwise calls flush_start_due. */
+/* Starts the flush that commit_choose asks for, or queues the lane for the next frame. */
 void journaling_flush_due(struct lane *lane);
 
 /* Starts the journals' next jobs. Call it in each turn, after stepping the woken lanes, so that they share a frame. */

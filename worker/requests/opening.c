@@ -73,7 +73,6 @@ close_log(struct worker *worker, struct partition *log)
 void
 opening_swap(struct lane *lane)
 {
-	const struct log_settings *settings = &lane->topic->log;
 	struct partition *failed = lane->log;
 	bool awaited_space, has_grown;
 
@@ -88,11 +87,9 @@ opening_swap(struct lane *lane)
 		partition_take_lingering(lane->log, failed);
 		close_log(lane->worker, failed);
 	}
-	commit_init(&lane->commit, settings->flush_interval_us * CLOCK_NS_PER_US, settings->flush_records,
-	    partition_durable_end(lane->log));
+	lane->commit = (struct commit){ 0 };
 	/* What the worker before this one has written and not forced, and nobody knows when: so it is forced next. */
-	if (partition_log_end(lane->log) > partition_durable_end(lane->log))
-		commit_written(&lane->commit, partition_log_end(lane->log), true, lane->worker->now_ns);
+	commit_want_written(lane);
 	lane->visible_bytes = partition_visible_bytes(lane->log);
 	lane_publish(lane);
 	pace_count(lane);
