@@ -295,7 +295,20 @@ START_TEST(retention_frees_the_space_that_a_replay_needs)
 }
 END_TEST
 
-/* The journal still holds the trimmed records when the broker dies. */
+START_TEST(a_trim_leaves_no_copy_in_the_journal)
+{
+	fd = session_open(&config);
+	while (count_files("*.journal") == 0)
+		ck_assert_int_eq(wire_produce_one(fd, "a", 0, WIRE_FORCED, "secret", 6, NULL), WIRE_OK);
+	for (int i = 0; i < 10; i++)
+		ck_assert_int_eq(wire_produce_one(fd, "a", 0, WIRE_FORCED, "secret", 6, NULL), WIRE_OK);
+	admin_run(&broker, "logbroker trim a --all --apply; ! grep -rl secret data");
+	ck_assert_uint_gt(count_files("*.journal"), 0);
+	session_close(fd);
+}
+END_TEST
+
+/* The broker dies with its journals in place. */
 START_TEST(replay_brings_no_trimmed_record_back)
 {
 	start_journaled();
@@ -341,6 +354,7 @@ main(void)
 	tcase_add_test(tests, a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space);
 	tcase_add_test(tests, a_backup_names_the_records_that_only_the_journal_has);
 	tcase_add_test(tests, retention_frees_the_space_that_a_replay_needs);
+	tcase_add_test(tests, a_trim_leaves_no_copy_in_the_journal);
 	tcase_add_test(tests, replay_brings_no_trimmed_record_back);
 	tcase_add_test(tests, a_trim_frees_the_space_that_a_replay_needs);
 	return broker_main(suite);

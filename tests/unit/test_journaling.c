@@ -1,5 +1,8 @@
 /* Three logs with one producer each share a worker's journals. The test moves the clock and decides when each job runs. */
 #include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "tests/kit/lanekit.h"
@@ -179,7 +182,7 @@ START_TEST(frames_go_on_while_the_segments_of_an_old_file_are_flushed_one_by_one
 {
 	int flushes = 0;
 
-	worker.now_ns += 2 * S;
+	worker.now_ns += 10 * S;
 	for (end_turn(); files[0].state == JOURNALING_OPEN; finish_jobs(NULL))
 		send_record(0);
 	for (const struct lane *slow; (slow = find_flushing()) != NULL; flushes++) {
@@ -216,6 +219,89 @@ START_TEST(the_segments_of_a_nearly_full_file_are_flushed_at_once)
 }
 END_TEST
 
+static bool
+has_record_bytes(const struct journaling_file *file)
+{
+	char path[2 * LOGKIT_PATH_BYTES];
+	size_t bytes;
+	uint8_t *image;
+	bool found = false;
+
+	snprintf(path, sizeof(path), "%s/%s", kit.data_path, file->journal.name);
+	image = logkit_read_file(path, &bytes);
+	for (size_t at = JOURNAL_BLOCK_BYTES; at < bytes; at++)
+		found = found || image[at] != 0;
+	free(image);
+	return found;
+}
+
+static void
+pass_seconds(int seconds)
+{
+	while (seconds-- > 0) {
+		worker.now_ns += S;
+		end_turn();
+		run_all();
+	}
+}
+
+START_TEST(an_idle_journal_is_wiped_within_a_minute)
+{
+	ck_assert(has_record_bytes(&files[0]));
+	pass_seconds(60);
+	ck_assert(!has_record_bytes(&files[0]) && !has_record_bytes(&files[1]));
+}
+END_TEST
+
+/* After a burst, a trickle overwrites only the start of the file. */
+START_TEST(a_trickle_leaves_no_old_entries_behind)
+{
+	while (files[0].state == JOURNALING_OPEN && files[0].journal.position < files[0].journal.file_bytes / 2)
+		send_round();
+	for (int i = 0; i < 60; i++) {
+		pass_seconds(1);
+		send_record(0);
+		run_all();
+	}
+	ck_assert_int_le(files[0].journal.used_bytes, INT64_C(12) * JOURNAL_BLOCK_BYTES);
+}
+END_TEST
+
+/* Row 1: a failed log still needs its entries. */
+START_TEST(a_requested_wipe_is_immediate_or_reports_the_failed_log)
+{
+	journaling_request_wipe(&worker);
+	ck_assert_int_eq(journaling_check_wipe(&worker), EINPROGRESS);
+	if (_i == 1)
+		fail_force(CALL_FDATASYNC);
+	end_turn();
+	run_all();
+	ck_assert_int_eq(journaling_check_wipe(&worker), _i == 1 ? EIO : 0);
+	ck_assert_int_eq(has_record_bytes(&files[0]), _i == 1);
+}
+END_TEST
+
+static const struct {
+	int32_t joins;
+	int64_t buffer_mib, file_mib;
+} sizes[] = { { 63, 256, 8 }, { 120, 256, 30 }, { 1000, 256, 64 }, { 1000, 64, 16 }, { 1000, 32, 8 } };
+
+/* The first full file is limited by the small segments. */
+START_TEST(a_full_file_grows_with_its_members_within_the_memory)
+{
+	topic.log.segment_bytes = INT64_C(64) * MIB;
+	worker.buffer_bytes = sizes[_i].buffer_mib * MIB;
+	for (int round = 0; round < 2; round++) {
+		files[0].joins = round == 0 ? 0 : sizes[_i].joins;
+		files[0].journal.position = files[0].journal.file_bytes;
+		files[0].state = JOURNALING_EMPTYING;
+		end_turn();
+		run_all();
+	}
+	ck_assert_int_eq(files[0].journal.file_bytes, sizes[_i].file_mib * MIB);
+}
+END_TEST
+
 /* The running idle flushes leave room for _i more. One flush starts even without room. */
 START_TEST(idle_flushes_count_against_the_flushes_that_empty_a_file)
 {
@@ -242,6 +328,10 @@ main(void)
 	tcase_add_loop_test(tests, a_frame_waits_only_for_producers_that_send_again_at_once, 0, sizeof(stories) / sizeof(*stories));
 	tcase_add_test(tests, frames_go_on_while_the_segments_of_an_old_file_are_flushed_one_by_one);
 	tcase_add_test(tests, the_segments_of_a_nearly_full_file_are_flushed_at_once);
+	tcase_add_test(tests, an_idle_journal_is_wiped_within_a_minute);
+	tcase_add_test(tests, a_trickle_leaves_no_old_entries_behind);
+	tcase_add_loop_test(tests, a_requested_wipe_is_immediate_or_reports_the_failed_log, 0, 2);
+	tcase_add_loop_test(tests, a_full_file_grows_with_its_members_within_the_memory, 0, sizeof(sizes) / sizeof(*sizes));
 	tcase_add_loop_test(tests, idle_flushes_count_against_the_flushes_that_empty_a_file, 0, LANES);
 	return unit_run(suite);
 }

@@ -10,7 +10,10 @@
 enum {
 	CREATE_AFTER_FLUSHES = 64,	/* this many flushes cost about as much as filling the file */
 	CREATE_AGAIN_S = 10,
-	ENTRY_AGE_S = 2,
+	ENTRY_AGE_S = 10,		/* emptying a file costs a flush for each member, so it should be rare */
+	IDLE_WIPE_S = 30,		/* longer than a file waits for its turn under load */
+	MEMBER_BYTES = 256 * 1024,	/* a full file grows until it has this much for each member */
+	BUFFER_SHARE = 4,		/* the members keep their entries in memory, so a file is at most this part of buffer_bytes */
 	CLOSING_SHARE = 4,		/* the last quarter of a file is reserved for frames written while it is CLOSING */
 	CLOSING_FLUSHES = 1,		/* concurrent flushes; each delays the frames */
 };
@@ -48,15 +51,16 @@ is_creation_due(const struct worker *worker, const struct journaling_file *file)
 	return j->small_flushes >= CREATE_AFTER_FLUSHES && worker->now_ns >= j->create_ns && worker->inherited.error == 0;
 }
 
-/* A journal is no larger than the worker's active segments together. */
+/* A file is no larger than the worker's active segments together. */
 static int64_t
-choose_size(const struct worker *worker)
+choose_size(const struct worker *worker, int32_t members)
 {
-	int64_t bytes = 0;
+	int64_t limit = MIN((int64_t)members * MEMBER_BYTES, MIN(worker->buffer_bytes / BUFFER_SHARE, JOURNAL_MAX_BYTES)), bytes = 0;
 
-	for (int32_t i = 0; i < worker->lane_count && bytes < JOURNAL_USUAL_BYTES; i++)
+	limit = MAX(limit, JOURNAL_USUAL_BYTES);
+	for (int32_t i = 0; i < worker->lane_count && bytes < limit; i++)
 		bytes += topics_segment_bytes(&worker->lanes[i].topic->log);
-	return bytes > JOURNAL_USUAL_BYTES ? JOURNAL_USUAL_BYTES : bytes + (-bytes & (JOURNAL_MIN_BYTES - 1));
+	return roundup(MIN(bytes, limit), JOURNAL_MIN_BYTES);
 }
 
 static void
@@ -64,12 +68,11 @@ run_create(struct job *job)
 {
 	struct journaling_file *file = find_file(job);
 	const struct worker *worker = file->worker;
-	int64_t bytes = choose_size(worker);
 
-	if (file_can_spare(worker->data_fd, bytes))
-		file->error = journal_create(&file->journal, worker->data_fd, &worker->journaling.owner, bytes) == -1 ? errno : 0;
-	else
-		file->error = 0;
+	file->error = 0;
+	if (file_can_spare(worker->data_fd, file->new_bytes) &&
+	    journal_create(&file->journal, worker->data_fd, &worker->journaling.owner, file->new_bytes) == -1)
+		file->error = errno;
 }
 
 static void
@@ -77,7 +80,7 @@ run_reset(struct job *job)
 {
 	struct journaling_file *file = find_file(job);
 
-	file->error = journal_reset(&file->journal) == -1 ? errno : 0;
+	file->error = journal_reset(&file->journal) == -1 || journal_wipe(&file->journal, file->wipe_position) == -1 ? errno : 0;
 }
 
 static void
@@ -88,6 +91,37 @@ run_remove(struct job *job)
 	journal_close(&file->journal);
 	journal_remove(file->worker->data_fd, file->journal.name);
 	file->error = 0;
+}
+
+static void
+run_enlarge(struct job *job)
+{
+	struct journaling_file *file = find_file(job);
+
+	if (file_can_spare(file->worker->data_fd, file->new_bytes)) {
+		run_remove(job);
+		run_create(job);
+	} else {
+		run_reset(job);
+	}
+}
+
+/* Not for a file whose job runs. */
+static bool
+has_copies(const struct journaling_file *file)
+{
+	return file->journal.frame != NULL && file->journal.used_bytes > JOURNAL_BLOCK_BYTES;
+}
+
+static void
+end_wipe(struct journaling_file *file)
+{
+	struct worker *worker = file->worker;
+
+	file->must_wipe = false;
+	for (struct lane *lane = worker->lanes; lane < worker->lanes + worker->lane_count; lane++)
+		if (lane->trim.phase == TRIM_WIPING)
+			lane_wake(lane, JOB(RETIRE));
 }
 
 /* The journal is optional. Only an error of the disk in a file that has worked is a failed flush. */
@@ -131,7 +165,11 @@ finish_file_job(struct job *job)
 	struct worker *worker = file->worker;
 
 	file->state = JOURNALING_OPEN;
+	file->joins = 0;
+	file->empty_ns = worker->now_ns + (int64_t)IDLE_WIPE_S * CLOCK_NS_PER_S;
 	end_job(file);
+	if (file->must_wipe && (file->journal.frame == NULL || (file->error == 0 && !has_copies(file))))
+		end_wipe(file);
 	if (file->journal.frame == NULL) {
 		file->state = JOURNALING_ABSENT;
 		worker->journaling.small_flushes = 0;
@@ -234,7 +272,7 @@ join_frame(struct journaling_file *file, struct lane *lane, const struct journal
 	if (lane->journal.file == file)
 		return;
 	leave_file(lane);
-	if (LIST_EMPTY(&file->members))
+	if (file->joins++ == 0)
 		file->empty_ns = lane->worker->now_ns + (int64_t)ENTRY_AGE_S * CLOCK_NS_PER_S;
 	LIST_INSERT_HEAD(&file->members, lane, journal.members);
 	lane->journal.file = file;
@@ -297,9 +335,15 @@ is_nearly_full(const struct journal *journal)
 static bool
 advance_closing(const struct worker *worker, struct journaling_file *file)
 {
-	bool hurries = is_nearly_full(&file->journal) || worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
+	bool hurries = file->must_wipe || is_nearly_full(&file->journal) || worker->now_ns - file->empty_ns >= CLOCK_NS_PER_S;
 
 	return flush_members(file, hurries ? count_emptying_flushes(worker) : CLOSING_FLUSHES) > 0;
+}
+
+static bool
+is_old(const struct worker *worker, const struct journaling_file *file)
+{
+	return has_copies(file) && (file->must_wipe || worker->now_ns >= file->empty_ns);
 }
 
 /* Takes the current file out of service when it is due, and makes the other one current if that is ready. */
@@ -311,7 +355,7 @@ change_files(struct worker *worker)
 	bool has_next = j->files[!j->current].state == JOURNALING_OPEN;
 
 	if (file->state == JOURNALING_OPEN && !file->busy) {
-		bool old = !LIST_EMPTY(&file->members) && worker->now_ns >= file->empty_ns;
+		bool old = is_old(worker, file);
 
 		if (has_next && (old || is_nearly_full(&file->journal)))
 			file->state = JOURNALING_CLOSING;
@@ -320,6 +364,21 @@ change_files(struct worker *worker)
 	}
 	if (has_next && file->state != JOURNALING_OPEN)
 		j->current = !j->current;
+}
+
+/* The file has no members left. */
+static void
+start_emptying_job(struct worker *worker, struct journaling_file *file)
+{
+	void (*run)(struct job *) = run_reset;
+
+	file->new_bytes = choose_size(worker, file->joins);
+	file->wipe_position = file->must_wipe ? JOURNAL_BLOCK_BYTES : file->journal.position;
+	if (worker->state != WORKER_SERVING || file->error != 0)
+		run = run_remove;
+	else if (is_nearly_full(&file->journal) && file->new_bytes >= 2 * file->journal.file_bytes)
+		run = run_enlarge;
+	submit_job(worker, file, run, finish_file_job);
 }
 
 static void
@@ -333,6 +392,8 @@ step_file(struct worker *worker, struct journaling_file *file, bool gathers)
 		file->state = JOURNALING_EMPTYING;
 	if (file->state != JOURNALING_ABSENT && !serving)
 		file->state = JOURNALING_EMPTYING;
+	if (file->state == JOURNALING_OPEN && LIST_EMPTY(&file->members) && is_old(worker, file))
+		file->state = JOURNALING_EMPTYING;
 	if (!gathers || file->state == JOURNALING_EMPTYING)
 		fill_frame(file);
 	if (!SLIST_EMPTY(&file->writing)) {
@@ -340,8 +401,9 @@ step_file(struct worker *worker, struct journaling_file *file, bool gathers)
 		submit_job(worker, file, run_commit, finish_commit);
 	} else if (file->state == JOURNALING_EMPTYING && flush_members(file, count_emptying_flushes(worker)) == 0 &&
 	    LIST_EMPTY(&file->members)) {
-		submit_job(worker, file, serving && file->error == 0 ? run_reset : run_remove, finish_file_job);
+		start_emptying_job(worker, file);
 	} else if (file->state == JOURNALING_ABSENT && serving && is_creation_due(worker, file)) {
+		file->new_bytes = choose_size(worker, 0);
 		submit_job(worker, file, run_create, finish_file_job);
 	}
 }
@@ -369,6 +431,31 @@ journaling_end_turn(struct worker *worker, int64_t now_ns)
 			has_frame = true;
 	gather_end_turn(&j->gather, has_frame, now_ns);
 	return has_frame ? gather_until_ns(&j->gather) : 0;
+}
+
+void
+journaling_request_wipe(struct worker *worker)
+{
+	for (struct journaling_file *file = worker->journaling.files; file < worker->journaling.files + JOURNALING_FILES; file++)
+		if (file->busy || has_copies(file))
+			file->must_wipe = true;
+}
+
+int
+journaling_check_wipe(const struct worker *worker)
+{
+	const struct journaling *j = &worker->journaling;
+	const struct lane *lane;
+
+	for (const struct journaling_file *file = j->files; file < j->files + JOURNALING_FILES; file++) {
+		if (!file->must_wipe)
+			continue;
+		LIST_FOREACH(lane, &file->members, journal.members)
+			if (lane_needs_journal(lane) && !lane_writable(lane))
+				return EIO;
+		return EINPROGRESS;
+	}
+	return 0;
 }
 
 bool

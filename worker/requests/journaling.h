@@ -10,6 +10,9 @@
  *
  * EMPTYING takes no frames. It flushes the remaining segments, then resets the file (OPEN) or removes it (ABSENT). It waits for
  * a failed log until that is reopened. A lane whose file takes no frames flushes its own segment (flush.h).
+ *
+ * Entries are copies of records, which must not outlive retention for long. New frames overwrite most of them, and a reset wipes
+ * those that the last frames have not reached. A file without new frames is reset once more, which wipes it all.
  */
 #ifndef WORKER_JOURNALING_H
 #define WORKER_JOURNALING_H
@@ -29,7 +32,9 @@ enum journaling_state { JOURNALING_ABSENT, JOURNALING_OPEN, JOURNALING_CLOSING, 
 
 struct journaling_file {
 	enum journaling_state state;
-	int64_t empty_ns;		/* when the members' segments are due for a flush; unused without members */
+	int64_t empty_ns;		/* when the file is due to be emptied; unused while it has only zeros */
+	bool must_wipe;			/* a trim waits until it has only zeros, or is gone */
+	int32_t joins;			/* lanes that have become members since it was last emptied */
 	STAILQ_HEAD(, lane) waiting;	/* for the next frame */
 	SLIST_HEAD(, lane) writing;	/* in the frame of the running job */
 	LIST_HEAD(, lane) members;	/* with entries in the file */
@@ -38,6 +43,8 @@ struct journaling_file {
 	struct job job;
 	struct worker *worker;
 	struct journal journal;
+	int64_t new_bytes;		/* the size for a new file */
+	int64_t wipe_position;		/* a reset overwrites the dropped entries from here on */
 	int error;			/* errno of the last job */
 	int64_t duration_ns;
 };
@@ -71,6 +78,12 @@ void journaling_step(struct worker *worker);
 
 /* Call it after the answers of a turn are sent. Returns when a gathering frame needs the next turn; 0 if none does. */
 int64_t journaling_end_turn(struct worker *worker, int64_t now_ns);
+
+/* Makes the files due to be emptied and wiped. When one is done, the lanes with a trim are woken. */
+void journaling_request_wipe(struct worker *worker);
+
+/* Returns 0 if that is done, EINPROGRESS, or EIO if a failed log still needs its entries. */
+int journaling_check_wipe(const struct worker *worker);
 
 /* For a worker that leaves or stops. Returns true when the files are removed, or only failed logs need them. */
 bool journaling_finish(struct worker *worker);

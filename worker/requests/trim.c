@@ -163,7 +163,8 @@ await_removal(struct lane *lane)
 		if (trim->remove_error != 0 || !partition_may_unlink(lane->log))
 			finish_trim(lane, MESSAGE_TRIM_NOT_REMOVED, trim->remove_error != 0 ? trim->remove_error : EIO);
 	} else if (trim->all ? trim->answer.new_start == trim->answer.limit : !needs_seal(lane)) {
-		finish_trim(lane, MESSAGE_TRIM_DONE, 0);
+		journaling_request_wipe(lane->worker);
+		trim->phase = TRIM_WIPING;
 	} else if (trim->freed) {
 		trim->reopen_until_ns = lane->worker->now_ns + REOPEN_S * (int64_t)CLOCK_NS_PER_S;
 		trim->phase = TRIM_REOPENING;
@@ -171,6 +172,15 @@ await_removal(struct lane *lane)
 	} else {
 		finish_trim(lane, MESSAGE_TRIM_NOT_SEALED, lane_writable(lane) ? trim->roll_error : ENOSPC);
 	}
+}
+
+static void
+await_wipe(struct lane *lane)
+{
+	int error = journaling_check_wipe(lane->worker);
+
+	if (error != EINPROGRESS)
+		finish_trim(lane, error == 0 ? MESSAGE_TRIM_DONE : MESSAGE_TRIM_NOT_REMOVED, error);
 }
 
 void
@@ -194,4 +204,6 @@ trim_step(struct lane *lane)
 		raise_start(lane);
 	if (trim->phase == TRIM_REMOVING)
 		await_removal(lane);
+	if (trim->phase == TRIM_WIPING)
+		await_wipe(lane);
 }

@@ -1,6 +1,7 @@
 /*
  * Executes a TRIM for one partition: fixes the limit as an offset, seals the active segment if all of it lies below, and
- * hands the segments to retention's job. It answers when that job has flushed the log start and removed their files.
+ * hands the segments to retention's job. It answers when that job has flushed the log start and removed their files,
+ * and the journals are wiped.
  */
 #ifndef WORKER_TRIM_H
 #define WORKER_TRIM_H
@@ -17,6 +18,7 @@ enum trim_phase {
 	TRIM_SEALING,		/* waits for running jobs; appends are held, so that the active segment can be removed */
 	TRIM_ROLLING,
 	TRIM_REMOVING,
+	TRIM_WIPING,		/* the journals may hold copies of the removed records */
 	TRIM_REOPENING,		/* the removal may have freed the space that the log awaits */
 };
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 #include "common/bytes.h"
@@ -18,6 +19,7 @@
 
 enum {
 	FRAME_MAX_BYTES = 1024 * 1024,	/* on a distant disk, it limits the rate of forced batches */
+	ZEROS_BYTES = 256 * 1024,	/* of one write */
 	ENTRY_FIXED_BYTES = 58,
 	SUM_BYTES = 4,
 };
@@ -39,6 +41,7 @@ write_blocks(struct journal *journal, size_t bytes)
 	if (segment_write(journal->fd, journal->frame, bytes + padding, journal->position) == -1)
 		return -1;
 	journal->position += (int64_t)(bytes + padding);
+	journal->used_bytes = MAX(journal->used_bytes, journal->position);
 	journal->frame_bytes = JOURNAL_FRAME_HEADER_BYTES;
 	return syscalls.fdatasync(journal->fd);
 }
@@ -58,13 +61,30 @@ journal_reset(struct journal *journal)
 }
 
 static int
+write_zeros(struct journal *journal, int64_t from, int64_t to)
+{
+	memset(journal->frame, 0, ZEROS_BYTES);
+	for (int64_t at = from; at < to; at += ZEROS_BYTES)
+		if (segment_write(journal->fd, journal->frame, (size_t)MIN(ZEROS_BYTES, to - at), at) == -1)
+			return -1;
+	return 0;
+}
+
+int
+journal_wipe(struct journal *journal, int64_t from)
+{
+	if (from >= journal->used_bytes)
+		return 0;
+	if (write_zeros(journal, from, journal->used_bytes) == -1)
+		return -1;
+	journal->used_bytes = from;
+	return syscalls.fdatasync(journal->fd);
+}
+
+static int
 write_empty_file(struct journal *journal)
 {
-	memset(journal->frame, 0, JOURNAL_MIN_BYTES);
-	for (int64_t at = 0; at < journal->file_bytes; at += JOURNAL_MIN_BYTES)
-		if (segment_write(journal->fd, journal->frame, JOURNAL_MIN_BYTES, at) == -1)
-			return -1;
-	return journal_reset(journal);
+	return write_zeros(journal, 0, journal->file_bytes) == -1 ? -1 : journal_reset(journal);
 }
 
 /* With copy-on-write, btrfs would allocate a block and log it for each frame. Only an empty file takes the flag. */

@@ -67,6 +67,7 @@ struct journal {
 	int64_t file_bytes;
 	int64_t generation;
 	int64_t position;	/* of the next frame */
+	int64_t used_bytes;	/* the file has only zeros after these */
 	uint8_t *frame;		/* NULL: no file is open */
 	size_t frame_bytes;
 };
@@ -82,6 +83,9 @@ int journal_commit(struct journal *journal);
 
 /* Durably drops all entries. Their segments must be flushed. Fails like journal_commit. */
 int journal_reset(struct journal *journal);
+
+/* After journal_reset: overwrites the dropped entries from the position `from` on with zeros. Fails like journal_commit. */
+int journal_wipe(struct journal *journal, int64_t from);
 
 /* Closes the journal, but does not remove its file. Idempotent. */
 void journal_close(struct journal *journal);

@@ -124,7 +124,7 @@ make_stopped_backup_and_checkpoint() {
 	pack backup backup backup.expected backup.by_time
 }
 
-# A worker empties its journal after two seconds. If a slow machine got that far, old_data.sh fails; run this again.
+# A worker empties its journal after some seconds. If a slow machine got that far, old_data.sh fails; run this again.
 make_killed() {
 	produce_for_three_hours
 	journal_and_kill
