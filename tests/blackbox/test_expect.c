@@ -5,6 +5,7 @@
 
 #include "client/lib/logbroker.h"
 #include "tests/kit/fakebroker.h"
+#include "tests/kit/rest.h"
 #include "tests/kit/session.h"
 
 enum { SOON_MS = 30000 };
@@ -111,6 +112,7 @@ START_TEST(a_conditional_batch_fails_with_a_batch_before_it)
 }
 END_TEST
 
+/* The refusal waits for them. In row 1 their flush fails. */
 START_TEST(records_that_are_not_visible_yet_count)
 {
 	struct wire_bytes frames = { 0 };
@@ -123,11 +125,17 @@ START_TEST(records_that_are_not_visible_yet_count)
 	wire_put_produce_at(&frames, 1, "t", 0, 0, WIRE_WRITTEN, records, 1);
 	session_send(first, &frames);
 	procs_wait_held(&broker);
-	ck_assert_int_eq(append_at(second, 0, 0, 1), WIRE_OFFSET_MISMATCH);
-	ck_assert_int_eq(wire_high_watermark(second, "t", 0), 0);
+	wire_put_produce_at(&frames, 2, "t", 0, 0, WIRE_WRITTEN, records, 1);
+	session_send(second, &frames);
+	rest_await_programs();
+	ck_assert(wire_silent(second, 1));
+	procs_let_barriers(&broker, _i == 0 ? "work" : "fail");
+	ck_assert_int_eq(wire_expect(second, 2), _i == 0 ? WIRE_OFFSET_MISMATCH : WIRE_STORAGE_FAILURE);
+	ck_assert_int_eq(wire_high_watermark(second, "t", 0), _i == 0 ? 1 : 0);
+	ck_assert_int_eq(wire_expect(first, 1), _i == 0 ? 0 : WIRE_STORAGE_FAILURE);
 	procs_let_barriers(&broker, "work");
-	ck_assert_int_eq(wire_expect(first, 1), 0);
-	ck_assert_int_eq(append_at(second, 0, 1, 1), 0);
+	if (_i == 0)
+		ck_assert_int_eq(append_at(second, 0, 1, 1), 0);
 	close(first);
 	session_close(second);
 }
@@ -219,7 +227,7 @@ main(void)
 	tcase_add_test(wire, batches_in_flight_count);
 	tcase_add_test(wire, faults_of_the_request_are_answered_before_the_comparison);
 	tcase_add_test(wire, a_conditional_batch_fails_with_a_batch_before_it);
-	tcase_add_test(wire, records_that_are_not_visible_yet_count);
+	tcase_add_loop_test(wire, records_that_are_not_visible_yet_count, 0, 2);
 	tcase_add_test(library, the_library_appends_plain_and_submitted);
 	tcase_add_test(library, the_codec_writes_version_2);
 	tcase_add_test(library, an_older_broker_refuses_and_gets_no_plain_batch_instead);

@@ -946,7 +946,7 @@ prepare(struct recording *recording, const struct workload *workload, const stru
 	/* By which each process has a time of its own: not where connections go from one to another. */
 	set_environment(6, "POWERCUT_PACE", workload->run == run_replace ? "0" : "20");
 	if (recording->journaled)
-		set_environment(6, "POWERCUT_PACE", workload->run == run_journal_aging ? "12" : "0");
+		set_environment(6, "POWERCUT_PACE", workload->run == run_journal_aging ? "30" : "0");
 }
 
 void

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "tests/kit/rest.h"
 #include "tests/kit/web.h"
 
 static const struct broker_config config = { .gateway = "allow_origin = http://page\n", .broker = "max_frame_bytes = 1KiB\n",
@@ -89,9 +90,9 @@ START_TEST(one_of_many_writers_wins_each_offset)
 }
 END_TEST
 
-START_TEST(the_visible_end_may_equal_the_refused_offset)
+START_TEST(a_refusal_waits_until_its_cause_is_readable)
 {
-	struct web first;
+	struct web first, retry;
 
 	procs_start_with_badsync(&broker,
 	    &(struct broker_config){ .gateway = "", .log = "visibility = durable\n", .in_memory = true });
@@ -99,8 +100,12 @@ START_TEST(the_visible_end_may_equal_the_refused_offset)
 	first = web_open();
 	ck_assert_int_eq(web_send(&first, "POST /topics/t/0?expect=0&ack=forced", NULL, "a", 1), 0);
 	procs_wait_held(&broker);
-	web_expect_answer("POST /topics/t/0?expect=0", NULL, "b", 409, "offset 0; its visible end is now 0");
+	retry = web_open();
+	ck_assert_int_eq(web_send(&retry, "POST /topics/t/0?expect=0", NULL, "a", 1), 0);
+	rest_await_programs();
 	procs_let_barriers(&broker, "work");
+	web_expect(&retry, 409, "offset 0; its visible end is now 1");
+	web_close(&retry);
 	web_expect(&first, 204, "Stream-Next-Offset: 00000000000000000001");
 	web_close(&first);
 	session_end();
@@ -116,6 +121,6 @@ main(void)
 	tcase_add_test(condition, a_mismatch_names_the_end_and_that_end_is_accepted);
 	tcase_add_test(condition, a_body_is_never_split);
 	tcase_add_test(condition, one_of_many_writers_wins_each_offset);
-	tcase_add_test(condition, the_visible_end_may_equal_the_refused_offset);
+	tcase_add_test(condition, a_refusal_waits_until_its_cause_is_readable);
 	return broker_main(suite);
 }

@@ -72,6 +72,7 @@ struct lane {
 	/* Barriers and rolls: one at a time. */
 	struct commit commit;
 	struct reply_queue to_force;	/* by end offset */
+	struct reply_queue to_refuse;	/* conditional batches, each until the records before its end_offset are visible */
 	struct job job;
 	struct partition_barrier barrier;
 	bool flush_queued;		/* in worker->flush_queue */
@@ -177,6 +178,9 @@ lane_answer(struct lane *lane, struct reply *reply, enum codec_error error)
 	reply->high_watermark = partition_visible_end(lane->log);
 	client_answer(lane->worker, reply, error);
 }
+
+/* Answers the refusals whose cause readers can see now. */
+void lane_answer_refusals(struct lane *lane);
 
 /* Makes the lanes of this worker's group, all closed. Returns 0, or -1 with errno ENOMEM. */
 int lane_create_all(struct worker *worker);

@@ -88,7 +88,10 @@ find_obstacle(const struct lane *lane, const struct codec_request *request)
 	return request->expected_offset == stage_end(lane) ? CODEC_NONE : CODEC_OFFSET_MISMATCH;
 }
 
-/* Answers a batch that was not staged. A fault of the request takes precedence over the obstacle. */
+/*
+ * Answers a batch that was not staged. A fault of the request takes precedence over the obstacle. After OFFSET_MISMATCH, a producer
+ * reads the records that took its offset, and they may be its own. So that answer waits until they are visible.
+ */
 static void
 refuse_batch(struct lane *lane, struct reply *reply, const struct codec_request *request, enum codec_error obstacle)
 {
@@ -100,7 +103,14 @@ refuse_batch(struct lane *lane, struct reply *reply, const struct codec_request 
 		shortage_note(lane, ENOMEM);
 	index_draft_discard(&lane->draft);
 	stage_release(lane);
-	client_answer(lane->worker, reply, error == CODEC_NONE ? CODEC_STORAGE_FAILURE : error);
+	if (error == CODEC_OFFSET_MISMATCH && request->expected_offset < stage_end(lane)) {
+		reply->end_offset = stage_end(lane);
+		reply->queued = true;
+		reply_queue_append(&lane->to_refuse, reply);
+		lane_answer_refusals(lane);
+	} else {
+		client_answer(lane->worker, reply, error == CODEC_NONE ? CODEC_STORAGE_FAILURE : error);
+	}
 }
 
 /* A larger write would leave the processor's cache, and the disk would be idle until it ends. */

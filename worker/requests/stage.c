@@ -178,6 +178,9 @@ stage_refuse(struct lane *lane, size_t batches)
 	batches = MAX(batches, count_through_conditional(lane));
 	while (batches-- > 0 && lane->to_write.first != NULL)
 		lane_answer(lane, stage_pop(lane), CODEC_STORAGE_FAILURE);
+	/* The records for which a refusal waits may never appear. */
+	while (lane->to_refuse.first != NULL)
+		lane_answer(lane, reply_queue_pop(&lane->to_refuse), CODEC_STORAGE_FAILURE);
 }
 
 void

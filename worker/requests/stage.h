@@ -43,9 +43,9 @@ struct reply *stage_pop(struct lane *lane);
 void stage_resume_producers(struct worker *worker);
 
 /*
- * Answers the first `batches` batches (SIZE_MAX: all), and all up to the last conditional one, with STORAGE_FAILURE. Does nothing
- * while an append runs: if the partition has failed, the end of that append removes its records from the file and then refuses
- * all batches.
+ * Answers the first `batches` batches (SIZE_MAX: all), all up to the last conditional one, and the waiting refusals with
+ * STORAGE_FAILURE. Does nothing while an append runs: if the partition has failed, the end of that append removes its records from
+ * the file and then refuses all batches.
  */
 void stage_refuse(struct lane *lane, size_t batches);
 /* Like stage_refuse, and publishes the shortage that the errno `error` means. */
