@@ -88,6 +88,7 @@ set_up(void)
 	while (files[1].state != JOURNALING_OPEN)
 		send_round();
 	send_round();
+	worker.journaling.gather.lone_frames = INT32_MIN;	/* each flush is a job, unless a test changes this */
 }
 
 static void
@@ -160,6 +161,52 @@ START_TEST(a_frame_waits_only_for_producers_that_send_again_at_once)
 			to = describe_frame(to);
 	}
 	ck_assert_str_eq(seen, story);
+}
+END_TEST
+
+/* Sends a record to the first lane, and returns true if the loop has answered it without a job. */
+static bool
+is_answered_in_loop(int64_t flush_ns)
+{
+	bool in_loop;
+
+	logkit_now_ns = worker.now_ns;
+	worker.journaling.gather.flush_ns = flush_ns;
+	send_record(0);
+	in_loop = outstanding == 0;
+	run_all();
+	return in_loop;
+}
+
+static const struct {
+	int64_t flush_us;
+	size_t other_jobs;
+	bool in_loop;
+} lone_rows[] = { { 499, 0, true }, { 500, 0, false }, { 100, 1, false } };
+
+START_TEST(the_loop_flushes_for_a_lone_producer_on_a_fast_and_idle_disk)
+{
+	worker.journaling.gather.lone_frames = 0;
+	for (int i = 0; i < GATHER_LONE_FRAMES; i++)
+		ck_assert(!is_answered_in_loop(0));
+	busy_threads = lone_rows[_i].other_jobs;
+	ck_assert_int_eq(is_answered_in_loop(lone_rows[_i].flush_us * CLOCK_NS_PER_US), lone_rows[_i].in_loop);
+	ck_assert_int_eq(partition_unforced_bytes(lanes[0].log), 0);
+	ck_assert_int_eq(board_get(&counters.disk_call_ns), 0);
+}
+END_TEST
+
+/* Two producers that take turns look like one while the loop flushes. */
+START_TEST(a_second_producer_is_noticed_and_ends_the_flushes_in_the_loop)
+{
+	worker.journaling.gather.lone_frames = GATHER_CHECK_FRAMES - 1;
+	ck_assert(is_answered_in_loop(0));
+	send_record(1);
+	send_record(0);
+	ck_assert_int_eq(outstanding, 2);
+	while (outstanding > 0)
+		finish_jobs(NULL);
+	ck_assert(!is_answered_in_loop(0));
 }
 END_TEST
 
@@ -326,6 +373,9 @@ main(void)
 
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_loop_test(tests, a_frame_waits_only_for_producers_that_send_again_at_once, 0, sizeof(stories) / sizeof(*stories));
+	tcase_add_loop_test(tests, the_loop_flushes_for_a_lone_producer_on_a_fast_and_idle_disk, 0,
+	    sizeof(lone_rows) / sizeof(*lone_rows));
+	tcase_add_test(tests, a_second_producer_is_noticed_and_ends_the_flushes_in_the_loop);
 	tcase_add_test(tests, frames_go_on_while_the_segments_of_an_old_file_are_flushed_one_by_one);
 	tcase_add_test(tests, the_segments_of_a_nearly_full_file_are_flushed_at_once);
 	tcase_add_test(tests, an_idle_journal_is_wiped_within_a_minute);

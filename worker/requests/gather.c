@@ -52,6 +52,7 @@ gather_note_answers(struct gather *gather, int64_t producers, int64_t flush_ns, 
 {
 	bool has_other_producers = producers > 0 && gather->requests > 0;
 
+	gather->lone_frames = producers == 1 && gather->requests == 0 ? gather->lone_frames + 1 : 0;
 	gather->awaited += producers;
 	gather->answered_ns = now_ns;
 	gather->flush_ns = flush_ns;
@@ -75,6 +76,12 @@ gather_end_turn(struct gather *gather, bool has_frame, int64_t now_ns)
 		gather->held_ns = now_ns;
 		gather->requests = 0;
 	}
+}
+
+bool
+gather_is_lone(const struct gather *gather)
+{
+	return gather->requests == 1 && gather->lone_frames >= GATHER_LONE_FRAMES && gather->lone_frames % GATHER_CHECK_FRAMES != 0;
 }
 
 int64_t

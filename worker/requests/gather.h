@@ -19,6 +19,8 @@ enum {
 	GATHER_PAUSE_NS = 150 * 1000,		/* covers two wake-ups; on a slow disk, a pause lasts half of a flush */
 	GATHER_WAIT_MAX_NS = 2 * 1000 * 1000,	/* counted from the answers */
 	GATHER_CREDIT_MAX = 16,
+	GATHER_LONE_FRAMES = 8,			/* after this many frames with one request each, a producer counts as alone */
+	GATHER_CHECK_FRAMES = 64,		/* then one of this many frames checks that again */
 	GATHER_REST_FACTOR = 200,		/* no trial begins for this many times the last wait that did not pay */
 };
 
@@ -28,6 +30,7 @@ struct gather {
 	int64_t trial_ns;	/* no trial begins before this time */
 	int64_t awaited;	/* answered producers, less the requests since */
 	int64_t requests;	/* since the frame began to wait, or to flush */
+	int64_t lone_frames;	/* in a row; each has answered one producer, and no request came during its flush */
 	int64_t answered_ns, flush_ns;	/* of the last frame */
 	int64_t quiet_ns;	/* when the loop's turn with the last request or answer ended; 0 during that turn */
 	int64_t held_ns;	/* when the next frame began to wait, or 0 */
@@ -51,6 +54,12 @@ void gather_note_answers(struct gather *gather, int64_t producers, int64_t flush
  * if only this module keeps a frame from beginning.
  */
 void gather_end_turn(struct gather *gather, bool has_frame, int64_t now_ns);
+
+/*
+ * Returns true if the next frame is for a lone producer, so that no request is likely to arrive during its flush. A caller that
+ * flushes in the loop cannot notice such requests, so now and then this returns false anyway.
+ */
+bool gather_is_lone(const struct gather *gather);
 
 /* Returns the time before which no frame begins; 0 if none must wait. */
 int64_t gather_until_ns(const struct gather *gather);

@@ -14,6 +14,7 @@ enum {
 	IDLE_WIPE_S = 30,		/* longer than a file waits for its turn under load */
 	MEMBER_BYTES = 256 * 1024,	/* a full file grows until it has this much for each member */
 	BUFFER_SHARE = 4,		/* the members keep their entries in memory, so a file is at most this part of buffer_bytes */
+	IN_LOOP_NS = 500 * 1000,	/* the loop may wait for a flush that is expected to be shorter */
 	CLOSING_SHARE = 4,		/* the last quarter of a file is reserved for frames written while it is CLOSING */
 	CLOSING_FLUSHES = 1,		/* concurrent flushes; each delays the frames */
 };
@@ -262,6 +263,25 @@ finish_commit(struct job *job)
 	gather_note_answers(&file->worker->journaling.gather, producers, file->duration_ns, file->worker->now_ns);
 }
 
+/* A thread costs two wake-ups, which are much of a lone producer's wait on a fast disk. */
+static void
+start_commit(struct worker *worker, struct journaling_file *file)
+{
+	struct gather *gather = &worker->journaling.gather;
+	bool in_loop = gather_is_lone(gather) && gather->flush_ns < IN_LOOP_NS && jobs_outstanding(worker->jobs) == 0;
+
+	gather_note_frame(gather, worker->now_ns);
+	if (!in_loop) {
+		submit_job(worker, file, run_commit, finish_commit);
+		return;
+	}
+	worker_begin_disk_call(worker);
+	run_commit(&file->job);
+	worker_end_disk_call(worker);
+	worker->now_ns = clock_now_ns();
+	finish_commit(&file->job);
+}
+
 /* From here to finish_commit, the rules see a running flush. */
 static void
 join_frame(struct journaling_file *file, struct lane *lane, const struct journal_entry *entry)
@@ -397,8 +417,7 @@ step_file(struct worker *worker, struct journaling_file *file, bool gathers)
 	if (!gathers || file->state == JOURNALING_EMPTYING)
 		fill_frame(file);
 	if (!SLIST_EMPTY(&file->writing)) {
-		gather_note_frame(&worker->journaling.gather, worker->now_ns);
-		submit_job(worker, file, run_commit, finish_commit);
+		start_commit(worker, file);
 	} else if (file->state == JOURNALING_EMPTYING && flush_members(file, count_emptying_flushes(worker)) == 0 &&
 	    LIST_EMPTY(&file->members)) {
 		start_emptying_job(worker, file);

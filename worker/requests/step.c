@@ -81,8 +81,8 @@ step_all(struct worker *worker, unsigned jobs)
 		step(&worker->lanes[i], jobs);
 }
 
-void
-step_woken(struct worker *worker)
+static void
+step_lanes(struct worker *worker)
 {
 	while (worker->woken != NULL) {
 		struct lane *lane = worker->woken;
@@ -92,7 +92,16 @@ step_woken(struct worker *worker)
 		lane->woken_for = 0;
 		step(lane, jobs);
 	}
-	journaling_step(worker);
+}
+
+/* A frame that is flushed in the loop wakes its lanes again. */
+void
+step_woken(struct worker *worker)
+{
+	do {
+		step_lanes(worker);
+		journaling_step(worker);
+	} while (worker->woken != NULL);
 	if (worker->staged_bytes < worker->stalled_at_bytes)
 		stage_resume_producers(worker);
 }
