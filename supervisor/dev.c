@@ -156,8 +156,10 @@ write_config(const struct dev *dev, const struct options *options, bool with_gat
 	put_control(file, dev->directory);
 	if (with_gateway)
 		fprintf(file, "\n[gateway]\nlisten = %s\n", choose_address(options->gateway));
+	/* The data is deleted at the end, so no append waits for the disk. */
+	fputs("\n[log]\nvisibility = written\n", file);
 	if (options->json)
-		fputs("\n[log]\ncontent_type = application/json\n", file);
+		fputs("content_type = application/json\n", file);
 	fputs("\n[topics]\n", file);
 	if (options->topics[0] == NULL)
 		fputs("events = 1\n", file);

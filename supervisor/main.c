@@ -145,10 +145,11 @@ announce(const struct broker *broker)
 
 	if (settings->lacks_descriptors)
 		log_info("topics are spread over %d workers, because the descriptor limit would otherwise lower max_connections; "
-		    "forced writes then share fewer flushes (raise LimitNOFILE or ulimit -n)", (int)settings->workers);
+		    "appends then share fewer flushes (raise LimitNOFILE or ulimit -n)", (int)settings->workers);
 	if (settings->workers < settings->workers_allowed)
-		log_info("%d worker%s instead of %d: each topic lives in one worker; a number for workers would spread them",
-		    (int)settings->workers, settings->workers == 1 ? "" : "s", (int)settings->workers_allowed);
+		log_info("%d worker%s instead of %d: each topic lives in one worker, and durable topics share one; "
+		    "a number for workers would spread them", (int)settings->workers, settings->workers == 1 ? "" : "s",
+		    (int)settings->workers_allowed);
 	else if (settings->workers < settings->workers_asked)
 		log_info("%d worker%s instead of %d: each worker needs a partition", (int)settings->workers,
 		    settings->workers == 1 ? "" : "s", (int)settings->workers_asked);

@@ -289,6 +289,20 @@ take_log(const struct comparison *c)
 	memcpy(c->reload->settings->content_type, c->fresh->content_type, GATEWAY_TEXT_BYTES);
 }
 
+/* With `workers = auto`, visibility decides the placement. Both settings must have the same topics. */
+static void
+report_moved_topic(const struct comparison *c)
+{
+	const struct settings *used = c->reload->settings;
+
+	for (int32_t i = 0; i < used->topic_count; i++)
+		if (used->topics[i].worker != c->fresh->topics[i].worker) {
+			fprintf(c->report, "all topics stay in their workers; a restart of the service would place them anew, "
+			    "and move '%s'\n", used->topics[i].name);
+			return;
+		}
+}
+
 /* ---- the file ---- */
 
 /*
@@ -382,6 +396,8 @@ reload_apply(const struct reload *reload, FILE *report, struct reload_changes *c
 	if (changes->with_service.count > 0)
 		changes->blocks_start = settings_check_start(&fresh, reload->path) != 0 ||
 		    check_new_data_dir(fresh.data_dir, report) != 0;
+	else if (changes->with_workers > 0)
+		report_moved_topic(&c);
 	reload->settings->file_sum = fresh.file_sum;
 	free(reload->settings->warnings);
 	reload->settings->warnings = fresh.warnings;

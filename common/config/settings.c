@@ -179,6 +179,12 @@ is_set(const struct settings_source *sources, int key)
 	return sources != NULL && sources[key].line != 0;
 }
 
+bool
+settings_is_key_set(const struct settings *settings, const struct settings_topic *topic, int key)
+{
+	return is_set(settings->sources, key) || is_set(topic->sources, key);
+}
+
 static int64_t
 choose_buffer(int64_t share, int64_t least)
 {
@@ -299,6 +305,34 @@ print_topic_warnings(const struct settings_topic *topic, const char *path, FILE 
 	    "another %s (lower the interval)\n", path, topic->name, interval, age, interval);
 }
 
+/* The default value gets no warning, because installed files have the line "flush_interval = 1s". */
+static void
+print_unused_flush_key(const struct settings_source *source, const struct key *key, const char *path, FILE *to)
+{
+	int64_t number, fallback;
+
+	value_parse(&key->rule, key->fallback, &fallback);
+	if (source->text != NULL && value_parse(&key->rule, source->text, &number) == NULL && number != fallback)
+		fprintf(to, "%s:%d: %s: '%s' has no effect, because visibility = durable flushes each append (remove the line, "
+		    "or set visibility = written if a power cut may lose acknowledged records)\n", path, source->line, key->name,
+		    source->text);
+}
+
+/* Warns of each line for the key `k` that only durable topics use. */
+static void
+check_flush_key(const struct settings *settings, int k, const char *path, FILE *to)
+{
+	bool is_inherited[] = { [LOG_VISIBLE_WRITTEN] = false, [LOG_VISIBLE_DURABLE] = false };
+
+	for (const struct settings_topic *topic = settings->topics; topic < settings->topics + settings->topic_count; topic++)
+		if (!is_set(topic->sources, k))
+			is_inherited[topic->log.visibility] = true;
+		else if (topic->log.visibility == LOG_VISIBLE_DURABLE)
+			print_unused_flush_key(&topic->sources[k], defaults_key(k), path, to);
+	if (is_inherited[LOG_VISIBLE_DURABLE] && !is_inherited[LOG_VISIBLE_WRITTEN])
+		print_unused_flush_key(&settings->sources[k], defaults_key(k), path, to);
+}
+
 static void
 collect_warnings(struct settings *settings, const char *path, struct problems *problems)
 {
@@ -309,6 +343,8 @@ collect_warnings(struct settings *settings, const char *path, struct problems *p
 		print_warnings(settings->sources, path, to);
 		for (int32_t i = 0; i < settings->topic_count; i++)
 			print_topic_warnings(&settings->topics[i], path, to);
+		check_flush_key(settings, KEY_FLUSH_INTERVAL, path, to);
+		check_flush_key(settings, KEY_FLUSH_RECORDS, path, to);
 		fclose(to);
 	}
 	problems_check_memory(problems, settings->warnings);
@@ -402,7 +438,7 @@ const char *
 settings_find_open_topic(const struct settings *settings)
 {
 	for (int32_t i = 0; i < settings->topic_count; i++)
-		if (!is_set(settings->sources, KEY_ALLOW_WRITE) && !is_set(settings->topics[i].sources, KEY_ALLOW_WRITE))
+		if (!settings_is_key_set(settings, &settings->topics[i], KEY_ALLOW_WRITE))
 			return settings->topics[i].name;
 	return NULL;
 }

@@ -111,7 +111,7 @@ bool settings_is_mistake(int error);
  * What depends on the disk: refuses fewer partitions of a topic than data_dir holds ("<topic>-<partition>"
  * directories with a segment in them), one line an error as above. Reads the directory, changes nothing. A data_dir
  * that is not there is no error. Directories that look like a partition of a topic nobody names are written to
- * `warnings`, one line a topic.
+ * `warnings`, one line a topic. So is a topic that may be on another disk than the others of its worker.
  */
 int settings_check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings);
 
@@ -136,6 +136,9 @@ bool settings_is_link_or_mount(const struct settings *settings, const char *name
 
 /* Writes one line for each valid combination of values that is unlikely to be intended. Does not touch the disk. */
 void settings_warn(const struct settings *settings, const char *path, FILE *warnings);
+
+/* True if the file sets this key of defaults.h for the topic, in [log] or in the topic's section. */
+bool settings_is_key_set(const struct settings *settings, const struct settings_topic *topic, int key);
 
 /* Returns the first topic for which the file does not set allow_write, or NULL. */
 const char *settings_find_open_topic(const struct settings *settings);

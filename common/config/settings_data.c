@@ -266,9 +266,40 @@ settings_recheck_data(const struct settings *settings, const struct settings *ru
 	return error == 0 ? 0 : -1;
 }
 
+/* Does not follow a link to find its device, because that disk may hang. */
+static bool
+may_be_on_another_disk(const struct settings *settings, const struct settings_topic *topic)
+{
+	char name[CODEC_TOPIC_NAME_MAX + 3];
+
+	snprintf(name, sizeof(name), "%s-0", topic->name);
+	return settings_is_link_or_mount(settings, name);
+}
+
+/* `workers = auto` puts durable topics into one worker without a look at their disks. */
+static void
+warn_of_shared_workers(const struct settings *settings, const char *path, FILE *warnings)
+{
+	const struct settings_topic *topic, *end = settings->topics + settings->topic_count;
+	bool uses_data_dir[TOPICS_GROUPS_MAX] = { false };
+
+	if (settings->workers_reason == NULL || settings->workers_allowed == 1)
+		return;
+	for (topic = settings->topics; topic < end; topic++)
+		if (topic->worker >= 0 && !may_be_on_another_disk(settings, topic))
+			uses_data_dir[topic->worker] = true;
+	for (topic = settings->topics; topic < end; topic++)
+		if (topic->group < 0 && topic->worker >= 0 && uses_data_dir[topic->worker])
+			if (may_be_on_another_disk(settings, topic))
+				fprintf(warnings, "%s:%d: topic '%s' is behind a link or mount, so a stall of its disk can delay "
+				    "the other topics of worker %d (set a group in [topic %s])\n", path, topic->line, topic->name,
+				    topic->worker, topic->name);
+}
+
 int
 settings_check_data(const struct settings *settings, const char *path, FILE *errors, FILE *warnings)
 {
+	warn_of_shared_workers(settings, path, warnings);
 	return settings_recheck_data(settings, NULL, path, errors, warnings);
 }
 

@@ -92,6 +92,14 @@ json_applies_to_every_topic() {
 	stop_broker
 }
 
+# its_topics_wait_for_no_flush [OPTION]
+its_topics_wait_for_no_flush() {
+	start_dev a "$@"
+	logsupervisor -T -f tmp/*/broker.ini >printed
+	grep -q '^visibility = written ' printed
+	stop_broker
+}
+
 # Sets $host to a loopback address that no other test uses.
 choose_host() {
 	host=127.$((BASHPID / 65536 + 1)).$((BASHPID / 256 % 256)).$((BASHPID % 256))
@@ -256,6 +264,8 @@ if [ -x "$build/loggateway" ]; then
 		skip "no Python 3.9" the_first_program_of_the_readme_appends_and_reads
 	fi
 fi
+check its_topics_wait_for_no_flush
+check its_topics_wait_for_no_flush --json
 check it_takes_fixed_addresses
 check option_needs_dev --listen=127.0.0.1:0
 check option_needs_dev --json

@@ -1,5 +1,5 @@
 #!/bin/bash
-# With `workers = auto`, a topic lives in one worker, and that worker has the threads of several.
+# With `workers = auto`, a topic lives in one worker, durable topics share one, and that worker has the threads of several.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -41,15 +41,65 @@ a_script_may_restart_the_workers_of_spread_topics() {
 	stop_broker
 }
 
-large_topics_get_different_workers() {
-	topics=$'clicks = 4\nclicks-dlq = 1\norders = 4\norders-dlq = 1' start_broker
+# durable_topics_share_a_worker PROCESSORS
+durable_topics_share_a_worker() {
+	HOST_PROCESSORS=$1 topics=$'clicks = 4\nclicks-dlq = 1\norders = 4' start_broker
+	has_placement 1 'clicks-dlq:0 clicks:0 orders:0'
+	grep -q "1 worker instead of $1: .*durable topics share one" broker.err
+	stop_broker
+}
+
+large_written_topics_get_different_workers() {
+	topics=$'clicks = 4\nclicks-dlq = 1\norders = 4\norders-dlq = 1\n[log]\nvisibility = written' start_broker
 	has_placement 2 'clicks-dlq:0 clicks:0 orders-dlq:1 orders:1'
+	stop_broker
+}
+
+# The new value applies at once: the append is acknowledged although the disk holds each flush.
+a_reload_of_visibility_moves_no_topic() {
+	topics=$'a = 2\nb = 2' start_broker
+	printf '[topic b]\nvisibility = written\n' >>broker.ini
+	logbroker reload --strict >reload.err 2>&1
+	grep -q "all topics stay in their workers; a restart .* move 'b'" reload.err
+	has_status 1 grep pending reload.err
+	has_placement 1 'a:0 b:0'
+	echo first | logbroker produce -a forced b/0
+	let_disk hold
+	echo second | logbroker produce -a written b/0
+	let_disk work
+	stop_broker
+	topics=$'a = 2\nb = 2\n[topic b]\nvisibility = written' start_broker
+	has_placement 2 'a:0 b:1'
+	[ "$(logbroker consume b/0 | xargs)" = 'first second' ]
+	stop_broker
+}
+
+a_topic_behind_a_link_is_advised_to_set_a_group() {
+	mkdir data other_disk
+	ln -s ../other_disk data/b-0
+	topics=$'a = 1\nb = 1' start_broker
+	has_placement 1 'a:0 b:0'
+	grep -q "warning.*topic 'b' is behind a link or mount.*set a group in .topic b." broker.err
+	stop_broker
+	(supervisor_on_fake_host -t -f broker.ini) >check.err 2>&1
+	[ "$(grep -c 'behind a link' check.err)" -eq 1 ]
+	topics=$'a = 1\nb = 1\n[topic b]\ngroup = 1' start_broker
+	has_placement 2 'a:0 b:1'
+	has_status 1 grep 'behind a link' broker.err
+	stop_broker
+}
+
+topics_that_are_all_behind_links_get_no_advice() {
+	mkdir -p data other_disk/{a,b}-0
+	ln -s "$PWD"/other_disk/* data
+	topics=$'a = 1\nb = 1' start_broker
+	has_status 1 grep 'behind a link' broker.err
 	stop_broker
 }
 
 # a_change_of_workers_needs_a_restart BEFORE AFTER: two topics have two workers either way.
 a_change_of_workers_needs_a_restart() {
-	LOGBROKER_TEST_WORKERS=$1 topics=$'a = 2\nb = 2' start_broker
+	LOGBROKER_TEST_WORKERS=$1 topics=$'a = 2\nb = 2\n[topic b]\ngroup = 1' start_broker
 	sed -i "s/^workers = .*/workers = $2/" broker.ini
 	logbroker reload >reload.err 2>&1
 	grep -q "workers: $1 -> $2 .*restart" reload.err
@@ -66,7 +116,7 @@ sum_metric() {
 # One of the two topics is not in the worker that gets the connection first.
 a_connection_to_one_topic_moves_at_most_once() {
 	local before=0 moves
-	topics=$'a = 4\nb = 4' start_broker
+	topics=$'a = 4\nb = 4\n[topic b]\ngroup = 1' start_broker
 	for topic in a b; do
 		logbroker bench produce --connections 1 --batch-records 1 --in-flight 1 -n 200 $topic >bench.err 2>&1
 		[ "$(logbroker topics -o jsonl $topic | grep -c '"watermark":0,' || :)" -eq 0 ]
@@ -144,7 +194,7 @@ one_worker_runs_eight_cold_reads_at_once() {
 }
 
 one_worker_runs_twelve_periodic_flushes_at_once() {
-	sections=$'[log]\nflush_interval = 10ms' start_one_worker 12
+	sections=$'[log]\nvisibility = written\nflush_interval = 10ms' start_one_worker 12
 	let_disk hold
 	seq 12 | logbroker produce -a written t
 	await holds_threads 12
@@ -165,7 +215,7 @@ count_threads() {
 # the load. The gateway needs one more. A replacement needs its loop, and up to eight threads to open the logs.
 threads_leave_room_in_a_limit_of_32_processes() {
 	local producer
-	HOST_PROCESSES=32 start_one_worker 32
+	HOST_PROCESSES=32 sections=$'[log]\nvisibility = written' start_one_worker 32
 	let_disk hold
 	seq 32 | logbroker produce --timeout off -a forced t &
 	producer=$!
@@ -183,7 +233,12 @@ has_records() {
 
 check one_topic_starts_one_worker
 check a_script_may_restart_the_workers_of_spread_topics
-check large_topics_get_different_workers
+check durable_topics_share_a_worker 2
+check durable_topics_share_a_worker 8
+check large_written_topics_get_different_workers
+check a_reload_of_visibility_moves_no_topic
+check a_topic_behind_a_link_is_advised_to_set_a_group
+check topics_that_are_all_behind_links_get_no_advice
 check a_change_of_workers_needs_a_restart auto 2
 check a_change_of_workers_needs_a_restart 2 auto
 check a_connection_to_one_topic_moves_at_most_once

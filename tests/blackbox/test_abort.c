@@ -13,7 +13,7 @@ start_broker(void)
 	int fd;
 
 	ck_assert_int_eq(setrlimit(RLIMIT_CORE, &(struct rlimit){ 0, 0 }), 0);
-	fd = session_open(&(struct broker_config){ .log = "flush_interval = off\n",
+	fd = session_open(&(struct broker_config){ .log = "visibility = written\nflush_interval = off\n",
 	    .environment = admin_stall_environment() });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "x", 1, NULL), WIRE_OK);
 	return fd;

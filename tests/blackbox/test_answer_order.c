@@ -80,7 +80,7 @@ expect_order(int epoll_fd, const int *fds, const char *expected)
 START_TEST(only_a_lone_small_batch_leaves_before_an_acknowledgement)
 {
 	const char *clients = turns[_i].clients;
-	int first = session_open(&(struct broker_config){ .workers = 1, .log = "flush_interval = off\n" });
+	int first = session_open(&(struct broker_config){ .workers = 1, .log = "visibility = written\nflush_interval = off\n" });
 	int fds[CLIENTS_MAX], count = (int)strlen(clients), epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 
 	ck_assert_int_eq(wire_produce_one(first, "t", 0, WIRE_FORCED, payload, turns[_i].record_bytes, NULL), WIRE_OK);

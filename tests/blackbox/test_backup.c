@@ -16,8 +16,8 @@ static const struct script scripts[] = {
 	    "{\"topic\":\"t\",\"partition\":0,\"log_start\":0,\"log_end\":30,\"copied_bytes\":300}\n[{}{}{}]\n",
 	    NULL },
 	{ "acknowledged records are flushed and copied, and unused space stays out", SETUP
-	    "configure 'flush_interval = off' 'write_mode = mapped'; put 1 3; echo later | logbroker produce t\n"
-	    "try lb backup b",
+	    "configure 'visibility = written' 'flush_interval = off' 'write_mode = mapped'; put 1 3\n"
+	    "echo later | logbroker produce t; try lb backup b",
 	    "t/0: start 0, end 4, 313 bytes copied\nexit 0\n", NULL },
 	{ "every file and directory is flushed before the list", SMALL_SEGMENTS
 	    "put 1 25; mkdir p; lb backup p/b; tac calls | sed '1,/^rename/d; /^write/,$d' >flushed\n"

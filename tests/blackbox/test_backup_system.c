@@ -130,7 +130,7 @@ END_TEST
 
 START_TEST(a_slow_or_failed_flush_is_reported)
 {
-	procs_start_with_badsync(&broker, &(struct broker_config){ .log = "flush_interval = off\n" });
+	procs_start_with_badsync(&broker, &(struct broker_config){ .log = "visibility = written\nflush_interval = off\n" });
 	run_script("put 1 3; seq 2 | logbroker produce t");
 	procs_let_barriers(&broker, "hold");
 	run_script("exits 7 lb backup --timeout 2s b; grep 'end 3,' out; grep 't-0: .* lacks 2 .* offset 3.*--timeout' err\n"

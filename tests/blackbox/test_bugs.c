@@ -96,16 +96,16 @@ static const struct {
 	const char *small_segments, *larger_segments, *rarely_forced;
 } modes[] = {
 	{ "write_mode = file\nsegment_bytes = 4KiB\n", "write_mode = file\nsegment_bytes = 512KiB\n",
-		"write_mode = file\nflush_interval = 1h\n" },
+		"write_mode = file\nvisibility = written\nflush_interval = 1h\n" },
 	{ "write_mode = mapped\nsegment_bytes = 4KiB\n", "write_mode = mapped\nsegment_bytes = 512KiB\n",
-		"write_mode = mapped\nflush_interval = 1h\n" },
+		"write_mode = mapped\nvisibility = written\nflush_interval = 1h\n" },
 };
 enum { MODES = 2 };
 
 /* ---- A: torn and damaged logs ------------------------------------------------------------------------------------ */
 
 /* Recovery cuts only after the recovery point, and a flush would move that point. */
-#define UNFLUSHED "[topic t]\nflush_interval = off\n"
+#define UNFLUSHED "[topic t]\nvisibility = written\nflush_interval = off\n"
 
 enum { TORN_PAYLOAD = 12 };
 
@@ -282,7 +282,7 @@ END_TEST
 /* `_i`: how the log is kept. Whatever its producer had asked for, that one record is lost, and nothing else. */
 START_TEST(bug_A13_flipped_byte_in_a_sealed_segment)
 {
-	static const char *const logs[] = { "segment_bytes = 1KiB\n",
+	static const char *const logs[] = { "segment_bytes = 1KiB\nvisibility = written\n",
 		"segment_bytes = 1KiB\nwrite_mode = mapped\nvisibility = durable\n" };
 	enum { RECORDS = 40, SIZE = 100, BAD = 13 };
 	char path[PATH_BYTES];
@@ -825,7 +825,7 @@ START_TEST(bug_K1_answer_leaves_behind_the_barrier)
 		unit_skip("cannot attach strace");
 		return;
 	}
-	fd = session_open(&(struct broker_config){ .topics = "t = 1\n", .log = "flush_interval = 1h\n" });
+	fd = session_open(&(struct broker_config){ .topics = "t = 1\n", .log = "visibility = written\nflush_interval = 1h\n" });
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 0, 100), 0);
 	procs_trace(&tracer, &broker, broker.workers[0], "-e trace=pwrite64,pwritev,pwritev2,write,fdatasync,fsync,sendto,sendmsg");
 	for (int i = 0; i < REQUESTS; i++)
@@ -869,8 +869,9 @@ START_TEST(bug_K1_flush_keys_force_what_nobody_waits_for)
 	int fd;
 
 	fd = session_open(&(struct broker_config){ .topics = "age = 1\nmany = 1\nnever = 1\n", .log = modes[_i].small_segments,
-		.sections = "[topic age]\nflush_interval = 50ms\n[topic many]\nflush_interval = off\nflush_records = 5\n"
-		    "[topic never]\nflush_interval = off\n" });
+		.sections = "[topic age]\nvisibility = written\nflush_interval = 50ms\n"
+		    "[topic many]\nvisibility = written\nflush_interval = off\nflush_records = 5\n"
+		    "[topic never]\nvisibility = written\nflush_interval = off\n" });
 	for (int i = 0; i < 4; i++) {
 		ck_assert_int_eq(produce_seeded(fd, "never", 0, acks[i % 2], i, 100), 0);
 		ck_assert_int_eq(produce_seeded(fd, "many", 0, acks[i % 2], i, 100), 0);
@@ -939,7 +940,7 @@ START_TEST(bug_K4_group_commit)
 	struct wire_bytes request = { 0 };
 	double before, after;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = "flush_interval = 1h\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = "visibility = written\nflush_interval = 1h\n" });
 	for (int i = 0; i < PRODUCERS; i++) {
 		fds[i] = session_connect();
 		ck_assert_int_eq(produce_seeded(fds[i], "t", 0, WIRE_WRITTEN, i, 10), 0);
@@ -1028,7 +1029,8 @@ START_TEST(bug_B3_failed_barrier)
 		unit_skip("cannot attach strace");
 		return;
 	}
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 4\n", .workers = 2, .log = "flush_interval = 1h\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 4\n", .workers = 2,
+	    .log = "visibility = written\nflush_interval = 1h\n" });
 	broker.workers_may_die = true;
 	fd = session_connect();
 	neighbour = partition_with_group(fd, wire_group(fd, "t", 0), 0);

@@ -359,14 +359,15 @@ restart_workers(const char *test, const char *log, int clients, int restarts)
 
 START_TEST(D03_workers_replaced_under_a_crowd)
 {
-	restart_workers("D03_workers_replaced_under_a_crowd", "segment_bytes = 4MiB\n", sized(50, 1000), sized(4, 200));
+	restart_workers("D03_workers_replaced_under_a_crowd", "segment_bytes = 4MiB\nvisibility = written\n",
+	    sized(50, 1000), sized(4, 200));
 }
 END_TEST
 
 START_TEST(D03_workers_replaced_under_a_crowd_mapped)
 {
-	restart_workers("D03_workers_replaced_under_a_crowd_mapped", "segment_bytes = 4MiB\nwrite_mode = mapped\n",
-	    sized(50, 1000), sized(3, 50));
+	restart_workers("D03_workers_replaced_under_a_crowd_mapped",
+	    "segment_bytes = 4MiB\nvisibility = written\nwrite_mode = mapped\n", sized(50, 1000), sized(3, 50));
 }
 END_TEST
 
@@ -448,13 +449,14 @@ kill_workers(const char *test, const char *log, int kills)
 
 START_TEST(D04_workers_killed_under_a_crowd)
 {
-	kill_workers("D04_workers_killed_under_a_crowd", "segment_bytes = 4MiB\n", sized(4, 1000));
+	kill_workers("D04_workers_killed_under_a_crowd", "segment_bytes = 4MiB\nvisibility = written\n", sized(4, 1000));
 }
 END_TEST
 
 START_TEST(D04_workers_killed_under_a_crowd_mapped)
 {
-	kill_workers("D04_workers_killed_under_a_crowd_mapped", "segment_bytes = 4MiB\nwrite_mode = mapped\n", sized(2, 200));
+	kill_workers("D04_workers_killed_under_a_crowd_mapped", "segment_bytes = 4MiB\nvisibility = written\nwrite_mode = mapped\n",
+	    sized(2, 200));
 }
 END_TEST
 
@@ -572,13 +574,14 @@ kill_all(const char *test, const char *log, int kills)
 
 START_TEST(D06_all_killed_under_a_crowd)
 {
-	kill_all("D06_all_killed_under_a_crowd", "segment_bytes = 4MiB\n", sized(2, 200));
+	kill_all("D06_all_killed_under_a_crowd", "segment_bytes = 4MiB\nvisibility = written\n", sized(2, 200));
 }
 END_TEST
 
 START_TEST(D06_all_killed_under_a_crowd_mapped)
 {
-	kill_all("D06_all_killed_under_a_crowd_mapped", "segment_bytes = 4MiB\nwrite_mode = mapped\n", sized(2, 100));
+	kill_all("D06_all_killed_under_a_crowd_mapped", "segment_bytes = 4MiB\nvisibility = written\nwrite_mode = mapped\n",
+	    sized(2, 100));
 }
 END_TEST
 

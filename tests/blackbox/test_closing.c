@@ -67,7 +67,7 @@ START_TEST(version_3_reports_status_and_durable_end)
 	broker_partition_path(&broker, "t", 1, -1, path, sizeof(path));
 	ck_assert_int_eq(symlink("/dev/null", path), 0);
 	fd = session_reopen(&(struct broker_config){ .topics = "t = 2\n", .workers = 2,
-	    .log = "segment_bytes = 1MiB\nflush_interval = 1h\n" });
+	    .log = "segment_bytes = 1MiB\nvisibility = written\nflush_interval = 1h\n" });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "a", 1, NULL), WIRE_OK);
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, "b", 1, NULL), WIRE_OK);
 	wire_put_metadata(&out, 6, 2, "t");

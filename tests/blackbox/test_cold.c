@@ -188,7 +188,8 @@ start(const char *settings, const char *log)
 	struct broker_config config = { .broker = settings, .topics = "hot = 1\nold = 1\n", .workers = 1, .log = lines,
 		.environment = environment };
 
-	snprintf(lines, sizeof lines, "segment_bytes = 4MiB\nflush_interval = off\n%s", log == NULL ? "" : log);
+	snprintf(lines, sizeof lines, "segment_bytes = 4MiB\nvisibility = written\nflush_interval = off\n%s",
+	    log == NULL ? "" : log);
 	broker_build_path("tests/faults/coldread.so", coldread, sizeof coldread);
 	broker_build_path("tests/faults/host.so", host, sizeof host);
 	snprintf(preload, sizeof preload, "LD_PRELOAD=%s %s", coldread, host);

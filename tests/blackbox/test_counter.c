@@ -15,7 +15,8 @@
 
 enum { STEP = 10 };	/* acknowledgements for each kind of writer between two mishaps */
 
-static const char *const logs[] = { "segment_bytes = 64KiB\n", "segment_bytes = 64KiB\nvisibility = durable\n" };
+static const char *const logs[] = { "segment_bytes = 64KiB\nvisibility = written\n",
+	"segment_bytes = 64KiB\nvisibility = durable\n" };
 static struct counting *counting;
 static int ballast = -1;	/* a file without a name on the broker's disk */
 

@@ -824,7 +824,8 @@ expect_no_alarm(const char *command)
 	expect_code(0);
 }
 
-static const char *const live_modes[] = { "write_mode = file\n", "write_mode = mapped\n" };
+static const char *const live_modes[] = { "write_mode = file\n",
+	"write_mode = mapped\nvisibility = written\nflush_interval = 50ms\n" };
 static const char *const live_formats[] = { "record_format = crc32c\n", "record_format = plain\n" };
 
 /*
@@ -838,8 +839,8 @@ START_TEST(a_broker_at_work_is_never_a_false_alarm)
 	int rounds = 25 * broker_scale();
 	long before = 0;
 
-	snprintf(log, sizeof log, "%s%ssegment_bytes = 64KiB\nretention_bytes = 512KiB\nretention_check_interval = 20ms\n"
-	    "flush_interval = 50ms\n", live_modes[_i % 2], live_formats[_i / 2]);
+	snprintf(log, sizeof log, "%s%ssegment_bytes = 64KiB\nretention_bytes = 512KiB\nretention_check_interval = 20ms\n",
+	    live_modes[_i % 2], live_formats[_i / 2]);
 	broker_start(&broker, &(struct broker_config){ .workers = 1, .log = log });
 	broker.workers_may_die = true;
 	stop = false;

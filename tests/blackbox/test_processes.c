@@ -629,7 +629,8 @@ START_TEST(bug_H6_signals_reach_only_whom_they_are_for)
 	int32_t here, there;
 	int fd, resident;
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = "flush_interval = 1h\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2,
+	    .log = "visibility = written\nflush_interval = 1h\n" });
 	broker.workers_may_die = true;
 	here = partition_in("t", 0);
 	there = partition_in("t", 1);
@@ -976,7 +977,7 @@ END_TEST
 START_TEST(D06_supervisor_killed_behind_a_release)
 {
 	struct broker_config config = { .topics = "t = 1\n", .broker = "drain_timeout = 2min\nlog_level = debug\n",
-		.log = "flush_interval = off\n" };
+		.log = "visibility = written\nflush_interval = off\n" };
 	struct procs_tracer tracer;
 	pid_t old;
 	int slow, fd;
@@ -1021,7 +1022,8 @@ START_TEST(D06_supervisor_killed_workers_answer_and_force)
 	bool traced = procs_may_trace();
 
 	procs_traced_to_the_end();
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = "flush_interval = 1h\n" });
+	broker_start(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2,
+	    .log = "visibility = written\nflush_interval = 1h\n" });
 	for (int i = 0; i < 2; i++) {
 		writers[i] = session_connect();
 		produce(writers[i], "t", i, WIRE_WRITTEN, "x");
@@ -1086,7 +1088,7 @@ START_TEST(D07_stop_answers_what_is_executed_and_held)
 	enum { FORCED = 5, HELD = 5 };
 	int forced[FORCED], held[HELD], idle, port;
 
-	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n" });
+	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = "visibility = written\n" });
 	port = broker.port;
 	procs_let_barriers(&broker, "hold");
 	idle = session_connect();
@@ -1145,7 +1147,8 @@ START_TEST(D07_stop_forces_the_logs)
 		return;
 	}
 	procs_traced_to_the_end();
-	fd = session_open(&(struct broker_config){ .topics = "t = 4\n", .log = "flush_interval = 1h\n", .in_memory = true });
+	fd = session_open(&(struct broker_config){ .topics = "t = 4\n", .log = "visibility = written\nflush_interval = 1h\n",
+	    .in_memory = true });
 	for (int32_t partition = 0; partition < 4; partition++)
 		produce(fd, "t", partition, WIRE_WRITTEN, "x");
 	for (int i = 0; i < broker.worker_count; i++)

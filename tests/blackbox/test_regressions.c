@@ -410,7 +410,7 @@ START_TEST(stalled_producer_is_woken)
 	int other;
 	pid_t worker;
 
-	fd = session_open(&(struct broker_config){ .log = "flush_interval = off\n" });
+	fd = session_open(&(struct broker_config){ .log = "visibility = written\nflush_interval = off\n" });
 	settle(fd, "t", 0);
 	other = connect_settled("t", 0);
 	worker = worker_of_t0();
@@ -517,7 +517,7 @@ START_TEST(staged_batches_cost_no_connection)
 
 	start_with_badsync((struct broker_config){ .topics = "t = 6\nfree = 1\n", .workers = 1,
 	    .broker = "max_frame_bytes = 64KiB\nbuffer_bytes = 256KiB\n",
-	    .log = "segment_bytes = 64KiB\nflush_interval = off\n" });
+	    .log = "segment_bytes = 64KiB\nvisibility = written\nflush_interval = off\n" });
 	for (int i = 0; i < ROLLING; i++) {
 		rolling[i] = session_connect();
 		produce_zeros(rolling[i], "t", i, ROLLING_BATCH);
@@ -688,7 +688,7 @@ START_TEST(complete_frames_wait_for_a_slow_barrier)
 
 	clockhold_stop();
 	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .broker = "request_timeout = 200ms\n",
-	    .log = "flush_interval = off\n" });
+	    .log = "visibility = written\nflush_interval = off\n" });
 	procs_let_barriers(&broker, "hold");
 	for (int i = 0; i < SLOW_FRAMES; i++) {
 		clients[i] = connect_settled("t", 0);
@@ -775,7 +775,8 @@ START_TEST(failed_force_in_recovery_is_no_force)
 {
 	pid_t worker, other;
 
-	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = "flush_interval = off\n" });
+	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .workers = 2,
+	    .log = "visibility = written\nflush_interval = off\n" });
 	broker.workers_may_die = true;
 	ck_assert_int_eq(produce_word("t", 0, WIRE_FORCED), 0);
 	ck_assert_int_eq(produce_word("t", 0, WIRE_WRITTEN), 0);
@@ -828,7 +829,7 @@ START_TEST(a_worker_dies_or_stops_while_it_opens_a_failed_log)
 {
 	pid_t worker;
 
-	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n" });
+	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .log = "visibility = written\nflush_interval = off\n" });
 	broker.workers_may_die = true;
 	ck_assert_int_eq(produce_word("t", 0, WIRE_FORCED), 0);
 	worker = worker_of_t0();
@@ -861,7 +862,8 @@ START_TEST(bug_K1_K2_a_failed_log_is_opened_again)
 	struct wire_fetched fetched;
 	int client;
 
-	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .workers = 1, .log = "flush_interval = off\n" });
+	start_with_badsync((struct broker_config){ .topics = "t = 2\n", .workers = 1,
+	    .log = "visibility = written\nflush_interval = off\n" });
 	ck_assert_int_eq(produce_word("t", 0, WIRE_FORCED), 0);
 	fail_and_begin_to_open();
 	client = session_connect();

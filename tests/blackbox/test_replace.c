@@ -511,7 +511,7 @@ START_TEST(D03_what_the_supervisor_does_not_take_is_cut_at_drain_timeout)
 {
 	enum { CLIENTS = 40, KEPT_BYTES = 15000 };	/* 200 KiB fit */
 	struct broker_config config = { .workers = 1, .topics = "t = 2\n", .broker = "drain_timeout = 1s\nlog_level = debug\n",
-		.in_memory = true };
+		.log = "visibility = written\n", .in_memory = true };
 	static uint8_t payload[2 * KEPT_BYTES];
 	struct wire_bytes request = { 0 };
 	int fds[CLIENTS], other;
@@ -699,7 +699,7 @@ START_TEST(D03_pipelined_producers_and_newcomers_do_not_notice)
 	static struct producer producers[PRODUCERS], newcomer;
 	int changes = 0, fd;
 
-	start(NULL, "segment_bytes = 64KiB\nflush_interval = 5ms\n");
+	start(NULL, "segment_bytes = 64KiB\nvisibility = written\nflush_interval = 5ms\n");
 	memset(producers, 0, sizeof producers);
 	memset(&newcomer, 0, sizeof newcomer);
 	producing = PRODUCERS;
@@ -758,7 +758,7 @@ END_TEST
 /* The new one takes over the duty to force it, and everything counts on. */
 START_TEST(D03_what_is_not_forced_is_the_replacements)
 {
-	struct broker_config config = { .workers = 1, .topics = "t = 1\n", .log = "flush_interval = off\n" };
+	struct broker_config config = { .workers = 1, .topics = "t = 1\n", .log = "visibility = written\nflush_interval = off\n" };
 	pid_t pid;
 	int fd;
 

@@ -271,7 +271,7 @@ force_at_once(const struct broker_config *config)
 
 START_TEST(A09_forced_at_once_share_barriers)
 {
-	force_at_once(&(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n" });
+	force_at_once(&(struct broker_config){ .topics = "t = 2\n", .log = "visibility = written\nflush_interval = off\n" });
 }
 END_TEST
 
@@ -281,7 +281,7 @@ START_TEST(A09_forced_at_once_counted_by_strace)
 		unit_skip("no strace");
 		return;
 	}
-	force_at_once(&(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n",
+	force_at_once(&(struct broker_config){ .topics = "t = 2\n", .log = "visibility = written\nflush_interval = off\n",
 	    .strace = "-y -e trace=fdatasync,fsync,sync_file_range" });
 }
 END_TEST
@@ -289,7 +289,8 @@ END_TEST
 static void
 start_with_held_flushes(void)
 {
-	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = "flush_interval = off\n" });
+	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n",
+	    .log = "visibility = written\nflush_interval = off\n" });
 	fd = session_connect();
 	procs_let_barriers(&broker, "hold");
 }
@@ -845,11 +846,11 @@ START_TEST(A20_reopened_in_the_other_write_mode)
 }
 END_TEST
 
-/* Each start is in the other write mode. */
-#define A22_LOG "segment_bytes = 4KiB\nflush_interval = 20ms\n"
+/* Each start is in the other write mode, and has the other visibility. */
+#define A22_LOG "segment_bytes = 4KiB\n"
 #define A22_CONFIG .topics = "t = 3\nplain = 1\n", .sections = "[topic plain]\nrecord_format = plain\ngroup = 1\n"
 static const struct broker_config modes_of_a22[] = { { .log = A22_LOG, A22_CONFIG },
-	{ .log = A22_LOG "write_mode = mapped\n", A22_CONFIG } };
+	{ .log = A22_LOG "write_mode = mapped\nvisibility = written\nflush_interval = 20ms\n", A22_CONFIG } };
 
 START_TEST(A22_acknowledged_bytes_never_change)
 {

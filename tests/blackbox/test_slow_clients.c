@@ -350,7 +350,7 @@ START_TEST(producers_of_large_batches_are_slowed_and_not_closed)
 	clockhold_stop();
 	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 1, .in_memory = true,
 	    .broker = _i == 0 ? "buffer_bytes = 32MiB\nrequest_timeout = 2s\n" : "buffer_bytes = 32MiB\n",
-	    .log = "segment_bytes = 8MiB\n" });
+	    .log = _i == 0 ? "segment_bytes = 8MiB\nvisibility = written\n" : "segment_bytes = 8MiB\n" });
 	near = session_connect();
 	procs_let_barriers(&broker, _i == 0 ? "hold" : "work");
 	wire_put_produce_one(&request, 1, "t", 1, WIRE_WRITTEN, record, RECORD_BYTES);

@@ -194,7 +194,8 @@ START_TEST(a_stop_on_a_slow_disk_asks_systemd_for_more_time)
 	static struct broker broker;
 	int manager, fd;
 
-	broker_prepare(&broker, &(struct broker_config){ .environment = admin_stall_environment() });
+	broker_prepare(&broker, &(struct broker_config){ .log = "visibility = written\n",
+	    .environment = admin_stall_environment() });
 	manager = admin_start_unit(&broker);
 	admin_run(&broker, "touch flush.block device.busy");
 	fd = wire_connect_tcp(broker.port);

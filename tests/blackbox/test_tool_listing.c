@@ -45,7 +45,8 @@ static const struct {
 
 START_TEST(healthy_partitions_are_listed_and_the_closed_one_is_named)
 {
-	struct broker_config config = { .topics = "t = 2\nu = 1\n", .workers = 1, .log = "flush_interval = off\n" };
+	struct broker_config config = { .topics = "t = 2\nu = 1\n", .workers = 1,
+		.log = "visibility = written\nflush_interval = off\n" };
 	char path[BROKER_PATH_BYTES];
 
 	broker_prepare(&broker, &config);

@@ -23,7 +23,7 @@ run_script(const char *text)
 	admin_run(&broker, script);
 }
 
-static const char *const modes[] = { TEN_RECORDS, TEN_RECORDS "write_mode = mapped\n", TEN_RECORDS "visibility = durable\n",
+static const char *const modes[] = { TEN_RECORDS, TEN_RECORDS "write_mode = mapped\n", TEN_RECORDS "visibility = written\n",
 	TEN_RECORDS "retention_bytes = 1MiB\n" };
 
 START_TEST(whole_segments_go_and_offsets_continue)
@@ -105,7 +105,8 @@ START_TEST(records_that_arrive_before_the_roll_stay)
 	int fd;
 	struct wire_bytes request = { 0 };
 
-	procs_start_with_badsync(&broker, &(struct broker_config){ .log = "flush_interval = off\n", .in_memory = true });
+	procs_start_with_badsync(&broker, &(struct broker_config){ .log = "visibility = written\nflush_interval = off\n",
+	    .in_memory = true });
 	fd = session_connect();
 	procs_let_barriers(&broker, "hold");
 	wire_put_produce_one(&request, 1, "t", 0, WIRE_FORCED, "old", 3);

@@ -74,7 +74,7 @@ expect_closing_frame(int32_t last_executed)
 static void
 overtake_a_flush(int version)
 {
-	start_held(NULL);
+	start_held("visibility = written\n");
 	send_record(version, 1, 0, WIRE_FORCED, 1);
 	procs_wait_held(&broker);
 	/* The worker reads these together, so it takes one reply from the middle of its list and one from the end. */
@@ -202,7 +202,7 @@ START_TEST(a_decline_stores_counts_and_logs_nothing)
 	long lines;
 
 	clockhold_stop();
-	start_held(_i == 0 ? "segment_bytes = 1MiB\n" : "segment_bytes = 16MiB\n");
+	start_held(_i == 0 ? "segment_bytes = 1MiB\nvisibility = written\n" : "segment_bytes = 16MiB\nvisibility = written\n");
 	lines = broker_count_log(&broker, " worker");
 	while (offer_large(accepted, &acknowledged)) {
 		ck_assert_int_lt(++accepted, LARGE_MAX);

@@ -1,6 +1,6 @@
 /*
- * visibility = durable: a record is seen, by METADATA, FETCH and held FETCHes, and acknowledged to its producer whatever
- * ack it asked for, when a barrier has reached it and not before. badsync.so holds the barrier as long as a test says.
+ * The default, visibility = durable: a record is seen, by METADATA, FETCH and held FETCHes, and acknowledged to its producer
+ * whatever ack it asked for, when a barrier has reached it and not before. badsync.so holds the barrier as long as a test says.
  */
 #include <check.h>
 #include <signal.h>
@@ -17,7 +17,7 @@ static void
 start(bool in_memory)
 {
 	procs_start_with_badsync(&broker, &(struct broker_config){ .topics = "t = 2\n", .in_memory = in_memory,
-	    .log = "visibility = durable\nflush_interval = off\n" });
+	    .log = "flush_interval = off\n" });
 }
 
 static void

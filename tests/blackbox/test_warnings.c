@@ -191,6 +191,48 @@ START_TEST(a_check_names_a_retention_key_that_would_not_take_effect)
 }
 END_TEST
 
+/* `line` is that of the only warning, or 0. The topics t and u take the lines 1 to 3. */
+static const struct {
+	const char *keys;
+	int line;
+} flush_keys[] = {
+	{ "[log]\nflush_interval = 20s\n", 5 },
+	{ "[log]\nflush_interval = off\nvisibility = durable\n", 5 },
+	{ "[log]\nflush_interval = 1s\nflush_records = 100\n", 6 },
+	{ "[log]\nvisibility = written\n[topic u]\nvisibility = durable\nflush_interval = 20s\n", 8 },
+	{ "[log]\nflush_interval = 20s\n[topic u]\nvisibility = written\nflush_interval = 5s\n", 5 },
+	{ "[log]\nflush_interval = 1s\n", 0 },
+	{ "[log]\nflush_interval = 1000ms\nflush_records = off\n", 0 },
+	{ "[log]\nflush_interval = 20s\nflush_records = 100\nvisibility = written\n", 0 },
+	{ "[log]\nflush_interval = 20s\n[topic u]\nvisibility = written\n", 0 },
+};
+
+START_TEST(a_check_names_a_flush_key_that_no_written_topic_uses)
+{
+	int count = flush_keys[_i].line != 0;
+
+	broker_prepare(&broker, NULL);
+	snprintf(command, sizeof(command), "printf '[topics]\nt = 1\nu = 1\n%s[broker]\ndata_dir = data\n' >broker.ini\n"
+	    "logsupervisor -t -f broker.ini >out 2>&1; test $(grep -c flush_ out) = %d\n"
+	    "test $(grep -c 'ini:%d: flush_.* has no effect.*set visibility = written' out) = %d", flush_keys[_i].keys, count,
+	    flush_keys[_i].line, count);
+	admin_run(&broker, command);
+	broker_end(&broker);
+}
+END_TEST
+
+START_TEST(start_and_reload_say_that_flush_interval_has_no_effect)
+{
+	broker_start(&broker, &(struct broker_config){ .log = "flush_interval = 20s\n" });
+	ck_assert(broker_wait_log(&broker, "flush_interval: '20s' has no effect", ADMIN_WAIT_MS));
+	admin_run(&broker, "logbroker reload 2>&1 | grep 'has no effect.*set visibility = written'\n"
+	    "sed -i '/^flush_interval/a visibility = written' broker.ini\n"
+	    "logbroker reload >out 2>&1; grep 'visibility: durable -> written' out; test $(grep -c 'no effect' out) = 0");
+	broker.workers_may_die = true;
+	session_end();
+}
+END_TEST
+
 START_TEST(the_printed_settings_say_whose_limits_they_show)
 {
 	broker_prepare(&broker, NULL);
@@ -309,6 +351,9 @@ main(void)
 	tcase_add_test(tests, start_and_reload_warn_of_limits_above_the_disk_also_for_pending_partitions);
 	tcase_add_test(tests, a_reload_lists_no_partition);
 	tcase_add_test(tests, a_check_does_not_take_unreadable_partitions_for_other_files);
+	tcase_add_loop_test(tests, a_check_names_a_flush_key_that_no_written_topic_uses, 0,
+	    sizeof(flush_keys) / sizeof(flush_keys[0]));
+	tcase_add_test(tests, start_and_reload_say_that_flush_interval_has_no_effect);
 	tcase_add_loop_test(tests, a_check_names_a_retention_key_that_would_not_take_effect, 0,
 	    sizeof(ineffective) / sizeof(ineffective[0]));
 	tcase_add_test(tests, the_printed_settings_say_whose_limits_they_show);

@@ -241,7 +241,7 @@ a_silent_worker_costs_one_timeout() {
 replace_during() {
 	local other_preload=$build/tests/faults/stall.so replacement
 	shift_clock 0
-	topics=$topics$'\n[topic t]\ngroup = 0\nflush_interval = off' start_broker
+	topics=$topics$'\n[topic t]\ngroup = 0\nvisibility = written\nflush_interval = off' start_broker
 	echo first | logbroker produce -a written t/0
 	touch flush.sleep
 	logbroker restart-worker 0 >replacement.err 2>&1 &

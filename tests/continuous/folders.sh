@@ -145,6 +145,7 @@ a_closed_partition_holds_points_back_for_a_minute() {
 }
 
 a_missed_flush_holds_the_positions_back() {
+	local broker_keys=$broker_keys$'\nvisibility = written'
 	mkdir job
 	shift_clock 0
 	BADSYNC_FILE=$PWD/disk other_preload=$build/tests/faults/badsync.so start_broker

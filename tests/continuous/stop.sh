@@ -430,6 +430,7 @@ begin_a_slow_stop() {
 }
 
 start_broker_with_a_slow_disk() {
+	local broker_keys=$broker_keys$'\nvisibility = written'
 	shift_clock 0
 	BADSYNC_FILE=$PWD/disk other_preload=$build/tests/faults/badsync.so start_broker
 }

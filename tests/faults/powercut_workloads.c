@@ -875,7 +875,7 @@ static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "forced", run_forced, 4 * KIB, false, "off", "" },
 	{ "written", run_written, 16 * KIB, false, "10ms", "" },
 	{ "shared", run_shared, 8 * KIB, false, "off", "" },
-	{ "durable", run_durable, 4 * KIB, true, "off", "visibility = durable\n" },
+	{ "durable", run_durable, 4 * KIB, true, "off", "" },
 	{ "large", run_large, 4 * KIB, false, "off", "" },
 	{ "mixed", run_mixed, 8 * KIB, false, "off", "flush_records = 20\n" },
 	{ "retention", run_retention, 4 * KIB, false, "off", "retention_bytes = 12KiB\nretention_check_interval = 20ms\n" },
@@ -885,17 +885,17 @@ static const struct workload workloads[WORKLOAD_COUNT] = {
 	{ "replace", run_replace, 16 * KIB, false, "off", "" },
 	{ "trim", run_trim, 4 * KIB, false, "off", "" },
 	{ "conditional", run_conditional, 8 * KIB, false, "off", "" },
-	{ "conditional durable", run_conditional, 8 * KIB, true, "off", "visibility = durable\n" },
+	{ "conditional durable", run_conditional, 8 * KIB, true, "off", "" },
 	{ "thread", run_thread, 292 * KIB, false, "off", "" },
 	{ "failing", run_failing, 64 * KIB, false, "off", "" },
 	{ "journal", run_journal, 24 * KIB, false, "off", "" },
-	{ "journal aging", run_journal_aging, 16 * KIB, true, "off", "visibility = durable\n" },
+	{ "journal aging", run_journal_aging, 16 * KIB, true, "off", "" },
 	{ "journal crowded", run_journal_crowded, 32 * KIB, false, "off", "[topic u]\nsegment_bytes = 4KiB\n" },
 	{ "journal restart", run_journal_restart, 32 * KIB, false, "off", "" },
 	{ "journal failing", run_journal_failing, 32 * KIB, false, "off", "" },
-	{ "journal trim", run_journal_trim, 32 * KIB, true, "off", "visibility = durable\n" },
+	{ "journal trim", run_journal_trim, 32 * KIB, true, "off", "" },
 	{ "journal conditional", run_conditional, 24 * KIB, false, "off", "" },
-	{ "journal conditional durable", run_conditional, 24 * KIB, true, "off", "visibility = durable\n" },
+	{ "journal conditional durable", run_conditional, 24 * KIB, true, "off", "" },
 };
 
 const char *
@@ -965,9 +965,9 @@ workload_record(int number, bool mapped, enum record_format format, uint64_t see
 	recording->settings = (struct partition_settings){ .record_format = format, .segment_bytes = workload->segment_bytes,
 		.index_interval_bytes = 1024, .mapped = mapped, .durable_only = workload->durable };
 	snprintf(log, sizeof(log),
-	    "write_mode = %s\nrecord_format = %s\nsegment_bytes = %lld\nindex_interval_bytes = 1024\nflush_interval = %s\n%s",
-	    mapped ? "mapped" : "file", record_format_name(format), (long long)workload->segment_bytes, workload->flush_interval,
-	    workload->log);
+	    "write_mode = %s\nrecord_format = %s\nsegment_bytes = %lld\nindex_interval_bytes = 1024\nflush_interval = %s\n"
+	    "visibility = %s\n%s", mapped ? "mapped" : "file", record_format_name(format), (long long)workload->segment_bytes,
+	    workload->flush_interval, workload->durable ? "durable" : "written", workload->log);
 	prepare(recording, workload, &config);
 	broker_restart(&recording->broker, NULL);
 	workload->run(recording);

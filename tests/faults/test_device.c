@@ -231,10 +231,10 @@ expect_healthy(int fd)
 
 /* `_i`: a barrier fails; or the seal of a segment of sixteen records; each in both write modes. */
 static const char *const logs[] = {
-	"flush_interval = 1h\n",
-	"flush_interval = 1h\nsegment_bytes = 64KiB\n",
-	"flush_interval = 1h\nwrite_mode = mapped\nsegment_bytes = 16MiB\n",
-	"flush_interval = 1h\nwrite_mode = mapped\nsegment_bytes = 64KiB\n",
+	"visibility = written\nflush_interval = 1h\n",
+	"visibility = written\nflush_interval = 1h\nsegment_bytes = 64KiB\n",
+	"visibility = written\nflush_interval = 1h\nwrite_mode = mapped\nsegment_bytes = 16MiB\n",
+	"visibility = written\nflush_interval = 1h\nwrite_mode = mapped\nsegment_bytes = 64KiB\n",
 };
 enum { LOGS = 4, BEFORE = 46, BEFORE_JOURNALED = 100 };
 
@@ -295,7 +295,7 @@ START_TEST(journaled_records_stay_readable_and_outlive_such_a_disk)
 {
 	int fd;
 
-	if (!begin("flush_interval = 1h\nsegment_bytes = 256KiB\n", BEFORE_JOURNALED))
+	if (!begin("visibility = written\nflush_interval = 1h\nsegment_bytes = 256KiB\n", BEFORE_JOURNALED))
 		return;
 	admin_run(&broker, "until test -e data/*.journal; do sleep 0.02; done");
 	fd = session_connect();

@@ -140,7 +140,8 @@ START_TEST(bug_A9_a_full_disk_cuts_a_write)
 	int fd;
 
 	if (!prepare_small(_i % MODES, "t = 1\n", _i / MODES == 0 ?
-	    "segment_bytes = 300KiB\nflush_interval = 10ms\n" : "segment_bytes = 300KiB\nvisibility = durable\n",
+	    "segment_bytes = 300KiB\nvisibility = written\nflush_interval = 10ms\n" :
+	    "segment_bytes = 300KiB\nvisibility = durable\n",
 	    "size=2m,mode=0750"))
 		return;
 	put_ballast(ballast, 0, MIB);
@@ -202,7 +203,8 @@ START_TEST(bug_B12_full_disk_then_killed)
 	char ballast[ROUNDS][PATH_BYTES];
 	int fd;
 
-	if (!prepare_small(_i, "t = 6\n", "segment_bytes = 20KiB\nflush_interval = 5ms\n",
+	if (!prepare_small(_i % MODES, "t = 6\n", _i / MODES == 0 ?
+	    "segment_bytes = 20KiB\nvisibility = written\nflush_interval = 5ms\n" : "segment_bytes = 20KiB\n",
 	    "size=4m,mode=0750"))
 		return;
 	for (int p = 0; p < PARTITIONS; p++)
@@ -242,7 +244,8 @@ START_TEST(bug_B7_started_on_a_full_disk)
 	char ballast[PATH_BYTES];
 	int fd;
 
-	if (!prepare_small(_i, "t = 6\n", "segment_bytes = 100KiB\nflush_interval = 5ms\n",
+	if (!prepare_small(_i % MODES, "t = 6\n", _i / MODES == 0 ?
+	    "segment_bytes = 100KiB\nvisibility = written\nflush_interval = 5ms\n" : "segment_bytes = 100KiB\n",
 	    "size=3m,mode=0750"))
 		return;
 	for (int p = 0; p < PARTITIONS; p++)
@@ -348,7 +351,7 @@ START_TEST(bug_A17_the_directory_is_forced_before_the_answer)
 		unit_skip("cannot attach strace");
 		return;
 	}
-	snprintf(log, sizeof log, "segment_bytes = 1KiB\nflush_interval = 1h\nwrite_mode = %s\n", modes[_i]);
+	snprintf(log, sizeof log, "segment_bytes = 1KiB\nvisibility = written\nflush_interval = 1h\nwrite_mode = %s\n", modes[_i]);
 	fd = session_open(&(struct broker_config){ .topics = "t = 1\n", .log = log });
 	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "x", 1, NULL), 0);
 	procs_trace(&tracer, &broker, broker.workers[0], "-y -e trace=renameat,renameat2,fsync,sendto");
@@ -392,7 +395,7 @@ main(void)
 	tcase_add_loop_test(tc, bug_A9_a_full_disk_cuts_a_write, 0, 2 * MODES);
 	tcase_add_loop_test(tc, bug_A17_the_directory_is_forced_before_the_answer, 0, MODES);
 	tcase_add_loop_test(tc, bug_B6_empty_partitions_take_no_room, 0, MODES);
-	tcase_add_loop_test(tc, bug_B7_started_on_a_full_disk, 0, MODES);
-	tcase_add_loop_test(tc, bug_B12_full_disk_then_killed, 0, MODES);
+	tcase_add_loop_test(tc, bug_B7_started_on_a_full_disk, 0, 2 * MODES);
+	tcase_add_loop_test(tc, bug_B12_full_disk_then_killed, 0, 2 * MODES);
 	return broker_main(s);
 }

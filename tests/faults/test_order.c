@@ -216,7 +216,7 @@ prove_order(int mode, bool converting)
 	}
 	broker_build_path("tests/faults/order.so", preload + 11, sizeof(preload) - 11);
 	snprintf(log, sizeof log, "write_mode = %s\nsegment_bytes = 8KiB\nindex_interval_bytes = 1024\nflush_interval = 50ms\n"
-	    "retention_bytes = 24KiB\nretention_check_interval = 20ms\n", modes[mode]);
+	    "visibility = written\nretention_bytes = 24KiB\nretention_check_interval = 20ms\n", modes[mode]);
 	config = (struct broker_config){ .topics = "t = 3\nd = 2\np = 1\n", .workers = 2, .log = log,
 		.sections = "[topic d]\nvisibility = durable\n[topic p]\nrecord_format = plain\n", .environment = environment,
 		.strace = "-y -xx -ttt -s 100000 --seccomp-bpf -e trace=clone,clone3,openat,/^mkdir,/^renameat,unlinkat,"

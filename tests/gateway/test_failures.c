@@ -362,7 +362,8 @@ START_TEST(a_paused_partition_delays_no_other_append)
 	int waiting = 0;
 
 	procs_start_with_badsync(&broker,
-	    &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .workers = 1, .in_memory = true });
+	    &(struct broker_config){ .gateway = "", .topics = "t = 2\n", .workers = 1, .log = "visibility = written\n",
+	    .in_memory = true });
 	procs_let_barriers(&broker, "hold");
 	for (int i = 0; i < SHIPPERS; i++)
 		shippers[i] = send_request("POST /topics/t/0", memset(body, 'x', BODY_BYTES));

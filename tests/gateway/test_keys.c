@@ -536,7 +536,8 @@ START_TEST(a_paused_partition_delays_other_keys_for_a_second_at_most)
 	clockhold_stop();
 	clockhold_resume();
 	procs_start_with_badsync(&broker,
-	    &(struct broker_config){ .gateway = "", .topics = "t = 4\n", .workers = 1, .in_memory = true });
+	    &(struct broker_config){ .gateway = "", .topics = "t = 4\n", .workers = 1, .log = "visibility = written\n",
+	    .in_memory = true });
 	procs_let_barriers(&broker, "hold");
 	web_expect_answer("POST /topics/t?key_delim=:", NULL, "a:first", 204, NULL);
 	clockhold_stop();

@@ -472,8 +472,8 @@ END_TEST
 static void
 check_isolation(enum wait wait, bool is_durable, int clients)
 {
-	static const char *const logs[] = { "", "visibility = durable\n", "segment_bytes = 1MiB\n",
-		"segment_bytes = 1MiB\nvisibility = durable\n" };
+	static const char *const logs[] = { "visibility = written\n", "visibility = durable\n",
+		"segment_bytes = 1MiB\nvisibility = written\n", "segment_bytes = 1MiB\nvisibility = durable\n" };
 	bool mixes = clients == FEW && (wait != FLUSH || is_durable);
 
 	start_tapped(logs[(wait == ROLL || wait == FULL_ROLL ? 2 : 0) + is_durable]);

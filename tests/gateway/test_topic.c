@@ -155,7 +155,8 @@ END_TEST
 enum change { RESTORE, LOSE_END, CRASH, CHANGE_COUNT };
 
 /* A log that loses flushed records stays closed, so no timer may flush before the kill. */
-static const struct broker_config unflushed = { .gateway = "", .topics = "t = 3\n", .log = "flush_interval = off\n",
+static const struct broker_config unflushed = { .gateway = "", .topics = "t = 3\n",
+	.log = "visibility = written\nflush_interval = off\n",
 	.in_memory = true };
 
 /* Kills the broker, and takes partition 2 back to c0 and c1 unless `change` is only a crash. */

@@ -26,7 +26,7 @@ start_configured(struct broker_config config)
 	clockhold_stop();
 	broker_build_path("tests/faults/coldread.so", module, sizeof(module));
 	snprintf(preload, sizeof(preload), "LD_PRELOAD=%s", module);
-	config.log = "flush_interval = off\n";
+	config.log = "visibility = written\nflush_interval = off\n";
 	config.environment = environment;
 	broker_prepare(&broker, &config);
 	snprintf(hold_path, sizeof(hold_path), "%s/hold", broker.directory);

@@ -29,7 +29,7 @@ a_killed_mirror_continues_at_kafkas_end() {
 }
 
 an_unflushed_tail_is_reported_and_not_copied() {
-	start_both 1 flush_interval=off
+	start_both 1 visibility=written flush_interval=off
 	seq 3 | append 0
 	echo 4 | logbroker produce t -a written >produce.err 2>&1
 	await starts_with_timeout 2s

@@ -11,7 +11,7 @@ starts_at() {
 
 # start_short_log [LAST_ACK]: each record fills a segment, and retention keeps only the last.
 start_short_log() {
-	start_both 1 segment_bytes=4KiB retention_bytes=4KiB retention_check_interval=20ms flush_interval=off
+	start_both 1 segment_bytes=4KiB retention_bytes=4KiB retention_check_interval=20ms visibility=written flush_interval=off
 	mock_topic t 1
 	printf '%04000d\n' 0 1 2 | append 0
 	printf '%04000d\n' 3 | logbroker produce t -a "${1:-forced}"

@@ -78,6 +78,17 @@ the_rehearsal_needs_no_data_dir_and_warns_of_ack_forced() {
 	grep -q "topic 't' will refuse ack forced" serve.err
 }
 
+# the_default_visibility_demands_no_durable_topic ARGUMENT...
+the_default_visibility_demands_no_durable_topic() {
+	prepare 't = 2' flush.messages=2
+	start_serve "$@"
+	logbroker produce -b "$address" t/0 <<<first
+	logbroker produce -b "$address" t/0 <<<second
+	[ "$(logbroker consume -b "$address" t/0 | xargs)" = 'first second' ]
+	stop_serve
+	[ "$(grep -c "topic 't' .*can lose its acknowledged records; set min.insync.replicas" serve.err)" -eq 1 ]
+}
+
 old_logs_that_cannot_be_checked_are_refused() {
 	prepare ''
 	topics='t = 2' start_broker
@@ -225,6 +236,9 @@ check the_start_is_refused '2 partitions in Kafka but 3' 't = 3'
 check the_start_is_refused 'to -1, and then cleanup.policy=delete' 't = 2' cleanup.policy=compact
 check the_start_is_refused 'copy it first' 'old = 1'
 check the_start_is_refused 'visibility = durable' 't = 2\n[log]\nvisibility = durable' flush.messages=2 min.insync.replicas=2
+check the_start_is_refused 'visibility = durable' 't = 2\n[topic t]\nvisibility = durable' flush.messages=2
+check the_default_visibility_demands_no_durable_topic -f broker.ini
+check the_default_visibility_demands_no_durable_topic --listen 127.0.0.1:0 t
 check writing_needs_a_stopped_broker_and_a_complete_copy
 check a_log_that_ends_with_another_record_is_refused crc32c lame
 check a_log_that_ends_with_another_record_is_refused plain ate

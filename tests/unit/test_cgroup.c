@@ -227,6 +227,9 @@ getrlimit(__rlimit_resource_t resource, struct rlimit *limit)
 }
 
 #define FOUR_TOPICS "[topics]\nclicks = 32\nclicks-dlq = 1\norders = 16\norders-dlq = 1\n"
+#define WRITTEN "[log]\nvisibility = written\n"
+#define FOUR_LARGE(prefix) prefix "a = 64\n" prefix "b = 64\n" prefix "c = 64\n" prefix "d = 64\n"
+#define LARGE_TOPICS "[topics]\n" FOUR_LARGE("a") FOUR_LARGE("b") FOUR_LARGE("c") FOUR_LARGE("d")	/* 1,024 partitions */
 #define CONNECTIONS(number) "[broker]\nmax_connections = " #number "\n"
 
 /* `homes` has the worker of each topic, or "-" if it is spread. */
@@ -240,11 +243,23 @@ static const struct {
 	    "1 started: each topic lives in one worker; 8 allowed: one for each processor\n" },
 	{ 8, 65536, "[topics]\nt = 1\n", 1, 1, "0", "1 started: there are no more partitions\n" },
 	{ 8, 65536, "[broker]\nworkers = 8\n[topics]\nt = 64\n", 8, 8, "-", "t = 64 ; broker.ini:4\n" },
-	{ 8, 65536, FOUR_TOPICS, 4, 8, "0213", "orders = 16 ; broker.ini:4, in worker 1\n" },
-	{ 2, 65536, FOUR_TOPICS, 2, 2, "0111", "2 started: one for each processor\n" },
-	{ 2, 65536, "[topics]\na = 8\nb = 1\nc = 8\nd = 1\n", 2, 2, "0011", "" },
+	/* Durable topics share a worker until it has 1,024 partitions. */
+	{ 2, 65536, FOUR_TOPICS, 1, 2, "0000", "" },
+	{ 8, 65536, FOUR_TOPICS, 1, 8, "0000", "1 started: each topic lives in one worker; 8 allowed" },
+	{ 8, 65536, LARGE_TOPICS, 1, 8, "0000000000000000", "" },
+	{ 8, 65536, LARGE_TOPICS "e = 1\nf = 1\n", 2, 8, "000000000000000011", "" },
+	{ 3, 65536, "[topics]\na = 1\nb = 1\nt = 65\n", 3, 3, "00-", "" },
+	/* They do not join a written topic, whether that is placed before or after them. */
+	{ 8, 65536, FOUR_TOPICS "[topic clicks]\nvisibility = written\n", 2, 8, "0111", "" },
+	{ 8, 65536, FOUR_TOPICS "[topic orders]\nvisibility = written\n", 2, 8, "0010", "" },
+	/* In one worker, these would leave too few descriptors for connections. */
+	{ 8, 4096, "[topics]\na = 20\nb = 20\n", 2, 8, "01", "2 started: each topic lives in one worker; 8 allowed" },
+	/* Written topics share few flushes, so they use all workers. */
+	{ 8, 65536, FOUR_TOPICS WRITTEN, 4, 8, "0213", "orders = 16 ; broker.ini:4, in worker 1\n" },
+	{ 2, 65536, FOUR_TOPICS WRITTEN, 2, 2, "0111", "2 started: one for each processor\n" },
+	{ 2, 65536, "[topics]\na = 8\nb = 1\nc = 8\nd = 1\n" WRITTEN, 2, 2, "0011", "" },
 	/* Whole topics get different workers, however the spread one is divided. */
-	{ 3, 65536, "[topics]\na = 1\nb = 1\nc = 1\nt = 65\n", 3, 3, "012-", "t = 65 ; broker.ini:5, spread\n" },
+	{ 3, 65536, "[topics]\na = 1\nb = 1\nc = 1\nt = 65\n" WRITTEN, 3, 3, "012-", "t = 65 ; broker.ini:5, spread\n" },
 	/* A group keeps its worker to itself while there are others. */
 	{ 2, 65536, FOUR_TOPICS "[topic orders-dlq]\ngroup = 0\n", 2, 2, "1110", "" },
 	{ 8, 65536, "[topics]\na = 8\nb = 1\n[topic b]\ngroup = 5\n", 6, 8, "05", "" },
@@ -267,7 +282,7 @@ static const struct {
 
 START_TEST(auto_keeps_a_topic_in_one_worker_if_it_can)
 {
-	char homes[8] = "", printed[8192] = "";
+	char homes[32] = "", printed[8192] = "";
 	struct settings settings;
 	struct topics topics;
 	FILE *to = fmemopen(printed, sizeof(printed), "w");
@@ -298,6 +313,8 @@ static const struct {
 	{ "", "[topic t]\ngroup = 1\n", "[topic t] group: none -> 1 (needs a restart of the service)\n" },
 	{ "", CONNECTIONS(1980), "a restart of the service would spread the topics over 2 workers, to allow more connections\n" },
 	{ CONNECTIONS(1980), CONNECTIONS(1980), "nothing has changed\n" },
+	{ "u = 1\n" WRITTEN, "u = 1\n", "[log] visibility: written -> durable (applied by restarting the workers)\n"
+	    "all topics stay in their workers; a restart of the service would place them anew, and move 'u'\n" },
 };
 
 START_TEST(a_reload_reports_what_would_move_a_topic)
