@@ -171,7 +171,7 @@ cut_power() {
 }
 
 # journals_survive_another_version WRITER_DIRECTORY READER_DIRECTORY TOPIC...
-# This build keeps each topic in one worker. Releases up to 1.8.0 spread it over both.
+# This build keeps all topics in one worker. Releases up to 1.13.0 give each its own, and those up to 1.8.0 spread it over both.
 journals_survive_another_version() {
 	local names=${*:3} topics
 	topics=$(printf '%s = 4\n' "${@:3}")$'\n[log]\nsegment_bytes = 128KiB\nflush_interval = off'
@@ -666,7 +666,7 @@ check_release() {
 	fi
 	if [ "$1" = "$newest" ] || [ "$3" = 1.8.0 ]; then # 1.8.0 is the last release that spreads each topic by default
 		check journals_survive_another_version "$release" "$build" t
-		check journals_survive_another_version "$release" "$build" a b # two workers on both sides
+		check journals_survive_another_version "$release" "$build" a b # two workers wrote them, and one replays them
 		check the_release_leaves_a_later_journal_alone
 	fi
 	if [ -d "$release/client/tool/continuous" ]; then

@@ -8,7 +8,7 @@ set -u
 begin_log() {
 	choose_own_address
 	start_browser
-	log_keys='flush_interval = off'
+	log_keys=$'visibility = written\nflush_interval = off'
 	start_gateway
 	append_records old 100
 	stop_broker

@@ -25,7 +25,7 @@ followers_get_each_record_once_across_kills_and_restarts() {
 	choose_own_address
 	start_browser
 	# The crash below finds unflushed records, which the page cache keeps.
-	log_keys='flush_interval = off'
+	log_keys=$'visibility = written\nflush_interval = off'
 	start_gateway
 	append_records backlog 2000
 	start_followers "http://$gateway"

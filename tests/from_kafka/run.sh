@@ -76,7 +76,7 @@ partitions_are_merged_by_time() {
 }
 
 the_position_is_printed_only_when_the_records_are_on_the_disk() {
-	begin 30 'flush_interval = off'
+	begin 30 $'visibility = written\nflush_interval = off'
 	leave_out_empty_values
 	copy --last >position 2>copy.err
 	logbroker status -o json | jq -e '[.partitions[].unsynced_bytes] | add == 0' >/dev/null

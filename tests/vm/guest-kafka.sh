@@ -29,7 +29,8 @@ a_follower_continues_across_the_move_to_kafka() {
 	start_mock
 	configure topics 'moved = 1'
 	# The test of the upgrade has removed [gateway].
-	printf '[gateway]\nlisten = 127.0.0.1:9094\n[topic moved]\nflush_interval = off\n' >>/etc/logbroker/broker.ini
+	printf '[gateway]\nlisten = 127.0.0.1:9094\n[topic moved]\nvisibility = written\nflush_interval = off\n' \
+	    >>/etc/logbroker/broker.ini
 	systemctl restart logbroker
 	echo hello | logbroker produce moved
 	timeout 280 logbroker follow --timeout 280 --from 0 -n 3 --checkpoint moved.position moved >followed &

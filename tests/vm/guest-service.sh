@@ -34,7 +34,7 @@ a_restart_adds_topics_and_a_unix_socket() {
 	sed -i 's|^listen = .*:9092|&, unix:/run/logbroker/sock|' /etc/logbroker/broker.ini
 	configure broker 'workers = 2'
 	# A periodic flush would hide a forced write that is acknowledged too early.
-	printf '[topic forced]\nflush_interval = off\n' >>/etc/logbroker/broker.ini
+	printf '[topic forced]\nvisibility = written\nflush_interval = off\n' >>/etc/logbroker/broker.ini
 	systemctl restart logbroker
 	logbroker -b unix:/run/logbroker/sock topics busy forced private
 }

@@ -73,11 +73,13 @@ produce_for_three_hours() {
 }
 
 # A worker creates its journal after many small flushes. The segment size of warm_up gives it room for all later records.
-# With `workers = auto`, warm_up lives in one worker, and warm_up_too in the other.
+# With `workers = auto`, releases up to 1.13.0 put warm_up_too into a second worker. Later ones start only one.
 has_journals() {
+	local workers
+	workers=$(sed -n 's/^ready:.* workers=\([0-9]*\).*/\1/p' broker.err)
 	seq 2 | logbroker produce -a forced warm_up
 	seq 2 | logbroker produce -a forced warm_up_too
-	compgen -G 'data/worker-0.*.journal' >/dev/null && compgen -G 'data/worker-1.*.journal' >/dev/null
+	compgen -G 'data/worker-0.*.journal' >/dev/null && compgen -G "data/worker-$((workers - 1)).*.journal" >/dev/null
 }
 
 # Leaves the logs as a power cut can: a kill alone keeps the unflushed records in the page cache, and so in the segments.
