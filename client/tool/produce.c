@@ -26,7 +26,6 @@ enum {
 	PRODUCE_RETRY_MS = 100,				/* between two attempts to reach the broker at the start */
 	PRODUCE_ABSENT_MS = 2000,			/* covers an ordinary restart */
 	PRODUCE_OPEN_MS = 5000,				/* the most that lb_topic_open waits */
-	PRODUCE_IN_FLIGHT = 32,				/* requests on a connection */
 	PRODUCE_MEMORY_BYTES = 16 * 1024 * 1024,	/* of records that wait or are under way */
 };
 
@@ -544,7 +543,6 @@ open_producer(struct produce *produce)
 	how.ack = options->ack;
 	how.batch_records = options->batch_records;
 	how.linger_ms = options->linger_ms;
-	how.in_flight = PRODUCE_IN_FLIGHT;
 	how.memory_bytes = PRODUCE_MEMORY_BYTES;
 	how.at_least_once = options->retry;
 	how.delivery_timeout_ms = options->timeout_ms;

@@ -565,6 +565,19 @@ produces(void)
 	return count;
 }
 
+/* A durable topic answers after a flush. A topic of 64 partitions needs that many requests, to wait for only one flush. */
+START_TEST(producer_sends_64_requests_before_the_first_answer)
+{
+	start_with(1, 1, 0);
+	fake_change(&fake, &(struct fake_faults){ .hold_produces = 64 });
+	for (int i = 0; i < 64; i++)
+		send_one(0, i, 10);
+	wait_told(64);
+	expect_all_codes(LB_OK);
+	close_all();
+}
+END_TEST
+
 /* Partition 2 moves from group 0 to group 2 while a bundle of it is not answered: what follows waits for that answer. */
 START_TEST(producer_moves_partitions_with_nothing_in_flight_only)
 {
@@ -658,6 +671,7 @@ START_TEST(C09_at_least_once_is_sent_again_in_order)
 	struct lb_producer_options options = options_with(1, 0);
 
 	options.at_least_once = true;
+	options.in_flight = 8;
 	start(1, &options);
 	fake_change(&fake, &(struct fake_faults){ .silent = true });
 	for (int i = 0; i < 20; i++)
@@ -1519,6 +1533,7 @@ add_sending(TCase *tcase)
 	tcase_add_test(tcase, producer_has_a_connection_per_group);
 	tcase_add_test(tcase, producer_has_one_connection_with_a_broker_that_knows_no_groups);
 	tcase_add_test(tcase, producer_follows_groups_that_change);
+	tcase_add_test(tcase, producer_sends_64_requests_before_the_first_answer);
 	tcase_add_test(tcase, producer_moves_partitions_with_nothing_in_flight_only);
 }
 

@@ -586,11 +586,15 @@ END_TEST
 
 START_TEST(produce_has_several_requests_in_flight)
 {
+	char lines[256] = "";
+
+	for (int i = 1; i <= 64; i++)
+		snprintf(lines + strlen(lines), sizeof(lines) - strlen(lines), "%d\n", i);
 	fake_start(&fake, 1, true);
-	fake.faults.hold_produces = 20;
-	good_run("produce --batch-records 1 t", "1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n11\n12\n13\n14\n15\n16\n17\n18\n19\n20\n");
-	ck_assert_int_eq(fake.produces, 20);
-	expect_record(0, 19, "20");
+	fake.faults.hold_produces = 64;
+	good_run("produce --batch-records 1 t", lines);
+	ck_assert_int_eq(fake.produces, 64);
+	expect_record(0, 63, "64");
 	fake_stop(&fake);
 }
 END_TEST

@@ -38,7 +38,7 @@ lb_producer_defaults(void)
 		.batch_records = 1000,
 		.batch_bytes = (size_t)256 * 1024,
 		.linger_ms = 5,
-		.in_flight = 8,
+		.in_flight = 64,
 		.memory_bytes = (size_t)64 * 1024 * 1024,
 		.delivery_timeout_ms = 30000,
 	};
