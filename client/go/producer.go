@@ -8,13 +8,19 @@ import (
 	"container/list"
 	"context"
 	"fmt"
+	"math"
 	"net/http"
 	"strings"
 	"sync"
+	"time"
 )
 
 const (
-	parcelBytes = 256 << 10
+	// Each parcel waits for a flush, so it may hold what the last one delivered in a second.
+	// The maximum is nginx's default limit.
+	minParcelBytes = 256 << 10
+	maxParcelBytes = 1 << 20
+
 	droppedText = "; dropped one record"
 )
 
@@ -38,6 +44,7 @@ type Producer struct {
 	waiting  list.List     // of *waitingSend, in order of arrival
 	queue    []*parcel     // the parcels that are not being sent yet
 	bytes    int           // the size of all unsettled records; the sender runs while there are any
+	limit    int           // the size up to which a parcel takes records
 	accepted int64         // records
 	settled  int64         // records that are acknowledged or dropped
 	problem  *Error        // why the current batch is not acknowledged yet
@@ -79,6 +86,7 @@ func (t *Topic) NewProducer(opts ...Option) (*Producer, error) {
 		ack:         o.ack,
 		bufferBytes: o.bufferBytes,
 		changed:     make(chan struct{}),
+		limit:       minParcelBytes,
 	}
 	p.ctx, p.giveUp = context.WithCancel(context.Background())
 	return p, nil
@@ -236,7 +244,7 @@ func (p *Producer) reason() string {
 
 // enqueue adds a record that takes size bytes in a request. The caller holds p.mu.
 func (p *Producer) enqueue(record, key []byte, size int) {
-	if len(p.queue) == 0 || p.queue[len(p.queue)-1].size()+size > parcelBytes {
+	if len(p.queue) == 0 || p.queue[len(p.queue)-1].size()+size > p.limit {
 		p.queue = append(p.queue, &parcel{})
 	}
 	last := p.queue[len(p.queue)-1]
@@ -263,10 +271,13 @@ func (p *Producer) run() {
 	defer p.sender.Done()
 	for more := true; more; {
 		next := p.dequeue()
+		began := time.Now()
 		if next == nil || !p.deliver(false, next.plain) || !p.deliver(true, next.keyed) {
 			return
 		}
+		bytesPerSecond := float64(next.size()) / time.Since(began).Seconds()
 		p.update(func() {
+			p.limit = int(math.Min(math.Max(bytesPerSecond, minParcelBytes), maxParcelBytes))
 			p.bytes -= next.size()
 			p.settled += int64(len(next.plain.starts) + len(next.keyed.starts))
 			more = p.bytes > 0

@@ -45,6 +45,37 @@ def records_arrive_without_a_flush(scene: Scene) -> None:
     scene.holds("a", "b")
 
 
+def find_largest_batch(scene: Scene, buffer_bytes: int, count: int) -> int:
+    """Sends records of 1,000 bytes through the proxy, and returns the size of the largest request."""
+    producer, records = scene.proxied.producer(buffer_bytes=buffer_bytes), make_records(count, 1000)
+    producer.do("send", records=records, timeout=PATIENCE)
+    producer.do("close", timeout=PATIENCE)
+    same([text for _, _, text in scene.log()], records, "the log")
+    return max(request.size for request in scene.proxy.requests)
+
+
+@rule(18, languages=WITH_PRODUCER, partitions=1)
+def batches_grow_to_a_mebibyte_while_the_answers_are_quick(scene: Scene) -> None:
+    def forward_after_a_flush(request: Request) -> None:
+        time.sleep(0.1)
+        forward(request)
+
+    scene.proxy.otherwise = forward_after_a_flush
+    size = find_largest_batch(scene, 2_000_000, 6000)
+    check(256 << 10 < size <= 1 << 20, f"the largest request has {size} bytes")
+
+
+@rule(18, languages=WITH_PRODUCER, partitions=1, seconds=5)
+def batches_stay_small_on_a_slow_link(scene: Scene) -> None:
+    def forward_slowly(request: Request) -> None:
+        time.sleep(1)
+        forward(request)
+
+    scene.proxy.otherwise = forward_slowly
+    size = find_largest_batch(scene, 600_000, 850)
+    check(size <= 256 << 10, f"the largest request has {size} bytes")
+
+
 @rule(19, languages=WITH_PRODUCER, ways=BOTH, seconds=3)
 def a_full_buffer_refuses_a_record_after_the_timeout(scene: Scene) -> None:
     scene.relay.close()

@@ -1,13 +1,15 @@
 // Queues records, and delivers them in the background. One batch is in flight at a time, so each key keeps its order.
 "use strict";
-const { clearTimeout, setTimeout } = require("./clock.cjs");
+const { clearTimeout, now, setTimeout } = require("./clock.cjs");
 const { Deadline } = require("./deadline.cjs");
 const symbols = require("./dispose.cjs");
 const { checkInteger, encodeAck, frameKey, frameRecord, unpool } = require("./encode.cjs");
 const { LogbrokerError, OutcomeUnknown, Refused, Unavailable, describe, isExiting } = require("./errors.cjs");
 const { checkOptions } = require("./options.cjs");
 
-const BATCH_BYTES = 256 << 10;
+// Each batch waits for a flush, so it may hold what the last one delivered in a second. The maximum is nginx's default limit.
+const MIN_BATCH_BYTES = 256 << 10;
+const MAX_BATCH_BYTES = 1 << 20;
 const LINGER_MS = 5; // More records can join a batch in this time.
 const EXIT_MS = 5000;
 const DROPPED = "; dropped one record";
@@ -27,7 +29,7 @@ class Body {
 	/** @param {Buffer} record */
 	push(record) {
 		const start = this.bounds[this.bounds.length - 1], end = start + record.length;
-		if (end > this.bytes.length) this.bytes = unpool(this.bytes, Math.max(end, Math.min(2 * start, BATCH_BYTES)));
+		if (end > this.bytes.length) this.bytes = unpool(this.bytes, Math.max(end, Math.min(2 * start, MAX_BATCH_BYTES)));
 		this.bytes.set(record, start);
 		this.bounds.push(end);
 	}
@@ -48,6 +50,7 @@ class Producer {
 	#ack;
 	#expectsKeys;
 	#bufferBytes;
+	#batchBytes = MIN_BATCH_BYTES;
 	/** @type {Batch[]} */
 	#batches = [];
 	#queuedBytes = 0;
@@ -175,7 +178,7 @@ class Producer {
 	/** @param {Entry} entry */
 	#queue({ number, framing, bytes }) {
 		let batch = this.#batches.at(-1);
-		if (!batch || batch.isTaken || batch.size + bytes.length > BATCH_BYTES) {
+		if (!batch || batch.isTaken || batch.size + bytes.length > this.#batchBytes) {
 			batch = { first: number, size: 0, isTaken: false, len32: new Body(), pairs: new Body() };
 			this.#batches.push(batch);
 		}
@@ -223,8 +226,11 @@ class Producer {
 			});
 		}
 		batch.isTaken = true;
+		const began = now();
 		await this.#deliver("len32", batch.len32);
 		await this.#deliver("pairs", batch.pairs);
+		const bytesPerSecond = 1000 * batch.size / (now() - began);
+		this.#batchBytes = Math.min(Math.max(bytesPerSecond, MIN_BATCH_BYTES), MAX_BATCH_BYTES);
 		this.#batches.shift();
 		this.#queuedBytes -= batch.size;
 		this.#admitBlocked();

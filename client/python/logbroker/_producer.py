@@ -15,7 +15,9 @@ from ._gateway import Gateway
 from ._records import PAIRS, PLAIN, Ack, Data, format_ack, frame_pair, frame_record
 from ._waiting import BlockingWaiter, Stopped, clock, finish
 
-BATCH_BYTES = 256 << 10
+# Each batch waits for a flush, so it may hold what the last one delivered in a second. The maximum is nginx's default limit.
+MIN_BATCH_BYTES = 256 << 10
+MAX_BATCH_BYTES = 1 << 20
 LINGER_SECONDS = 0.005  # A batch waits this long for more records.
 EXIT_SECONDS = 5
 
@@ -54,6 +56,7 @@ class Producer:
         self._gateway = gateway.copy()
         self._ack = format_ack(ack)
         self._buffer_bytes = buffer_bytes
+        self._batch_bytes: float = MIN_BATCH_BYTES
         self._end_reason = ""
         self._is_closing = False
         self._is_in_block = False
@@ -119,7 +122,7 @@ class Producer:
             if self._end_reason or self._is_closing:
                 raise Error(self._end_reason or _CLOSED)
             # A signal handler can run after any call, and may flush. So no call comes between these changes.
-            is_new = not self._batches or self._batches[-1].is_taken or self._batches[-1].bytes + size > BATCH_BYTES
+            is_new = not self._batches or self._batches[-1].is_taken or self._batches[-1].bytes + size > self._batch_bytes
             batch = _Batch() if is_new else self._batches[-1]
             batch.records[PLAIN if key is None else PAIRS] += (framed,)
             batch.bytes += size
@@ -235,10 +238,13 @@ class Producer:
     def _deliver_all(self) -> None:
         try:
             while batch := self._take_batch():
+                began = clock()
                 for framing, records in batch.records.items():
                     if records:
                         self._deliver(framing, records)
+                bytes_per_second = batch.bytes / max(clock() - began, 1e-6)
                 with self._lock:
+                    self._batch_bytes = min(max(bytes_per_second, MIN_BATCH_BYTES), MAX_BATCH_BYTES)
                     self._batches.popleft()
                     self._bytes -= batch.bytes
                     self._settled += sum(map(len, batch.records.values()))
