@@ -52,7 +52,7 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 	commit_written(lane);
 	if (partition_wants_point(lane->log))
 		commit_want_written(lane);
-	lane_answer_refusals(lane);
+	stage_answer_refusals(lane);
 	fetch_wake_visible(lane);
 	retain_appended(lane);
 }

@@ -16,7 +16,7 @@ answer_forced(struct lane *lane)
 
 	while (lane->to_force.first != NULL && lane->to_force.first->end_offset <= durable_end)
 		lane_answer(lane, reply_queue_pop(&lane->to_force), CODEC_NONE);
-	lane_answer_refusals(lane);
+	stage_answer_refusals(lane);
 }
 
 void

@@ -34,13 +34,6 @@ reply_queue_pop(struct reply_queue *queue)
 	return reply;
 }
 
-void
-lane_answer_refusals(struct lane *lane)
-{
-	while (lane->to_refuse.first != NULL && lane->to_refuse.first->end_offset <= partition_visible_end(lane->log))
-		lane_answer(lane, reply_queue_pop(&lane->to_refuse), CODEC_OFFSET_MISMATCH);
-}
-
 static void
 create(struct worker *worker, const struct topic *topic, int32_t partition)
 {

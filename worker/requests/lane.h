@@ -179,9 +179,6 @@ lane_answer(struct lane *lane, struct reply *reply, enum codec_error error)
 	client_answer(lane->worker, reply, error);
 }
 
-/* Answers the refusals whose cause readers can see now. */
-void lane_answer_refusals(struct lane *lane);
-
 /* Makes the lanes of this worker's group, all closed. Returns 0, or -1 with errno ENOMEM. */
 int lane_create_all(struct worker *worker);
 void lane_free_all(struct worker *worker);

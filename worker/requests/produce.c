@@ -107,7 +107,7 @@ refuse_batch(struct lane *lane, struct reply *reply, const struct codec_request 
 		reply->end_offset = stage_end(lane);
 		reply->queued = true;
 		reply_queue_append(&lane->to_refuse, reply);
-		lane_answer_refusals(lane);
+		stage_answer_refusals(lane);
 	} else {
 		client_answer(lane->worker, reply, error == CODEC_NONE ? CODEC_STORAGE_FAILURE : error);
 	}

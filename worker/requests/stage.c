@@ -184,6 +184,13 @@ stage_refuse(struct lane *lane, size_t batches)
 }
 
 void
+stage_answer_refusals(struct lane *lane)
+{
+	while (lane->to_refuse.first != NULL && lane->to_refuse.first->end_offset <= partition_visible_end(lane->log))
+		lane_answer(lane, reply_queue_pop(&lane->to_refuse), CODEC_OFFSET_MISMATCH);
+}
+
+void
 stage_refuse_for_error(struct lane *lane, size_t batches, int error)
 {
 	if (lane->to_write.first != NULL && !partition_failed(lane->log))

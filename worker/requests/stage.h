@@ -39,6 +39,9 @@ void stage_take_back(struct lane *lane);
 /* Removes the first batch. The caller owns its reply. */
 struct reply *stage_pop(struct lane *lane);
 
+/* Answers the refused conditional batches whose cause readers can see now. */
+void stage_answer_refusals(struct lane *lane);
+
 /* Schedules the producers that wait for room in a stage. */
 void stage_resume_producers(struct worker *worker);
 
