@@ -35,6 +35,7 @@ suites += %D%/test_bench_verb %D%/test_tool_unattended %D%/test_tool_expect
 test_scripts += %D%/expect.sh %D%/rotation.sh %D%/typos.sh %D%/input.sh %D%/parents.sh %D%/lowered.sh
 suites += %D%/test_round_trips %D%/test_unordered
 test_scripts += %D%/writers.sh %D%/salvage.sh %D%/drop_damaged.sh %D%/topic_times.sh %D%/placement.sh %D%/seek.sh
+test_scripts += %D%/crash_repair.sh
 suites += %D%/test_access %D%/test_access_clients %D%/test_gateway_life %D%/test_clients
 suites += %D%/test_backup %D%/test_backup_repair %D%/test_backup_system %D%/test_restore
 EXTRA_DIST += %D%/backup_script.h

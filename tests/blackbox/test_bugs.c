@@ -195,6 +195,9 @@ length_is_bad(const char *log, bool crc)
 		segment_path("t", p, 0, path);
 		wire_set_i32(word, bad_lengths[p]);
 		procs_patch_file(path, 2 * record, word, 4);
+		/* With checksums, a record after the damage would keep the partition closed. */
+		if (crc)
+			ck_assert_int_eq(truncate(path, 3 * record), 0);
 	}
 	for (int i = 0; i < 2; i++)
 		put_stored(&expected, crc, i, 100);
@@ -349,14 +352,10 @@ remove_index(const char *topic, int32_t partition)
 	unlink(path);
 }
 
-/*
- * Nothing tells that what is damaged had been forced: to the next worker the board does, which keeps the log as it is; a
- * broker that is started anew knows nothing, cuts, says so, and keeps what it has cut.
- */
+/* No file shows that the damaged record was flushed. Neither the next worker nor a new broker cuts the records after it. */
 START_TEST(bug_A19_flipped_bit_that_no_recovery_point_covers)
 {
 	enum { RECORDS = 10, BAD = 4, SIZE = 100 };
-	struct wire_bytes expected = { 0 };
 	char path[PATH_BYTES];
 	uint8_t payload[SIZE];
 	pid_t victim;
@@ -367,8 +366,6 @@ START_TEST(bug_A19_flipped_bit_that_no_recovery_point_covers)
 	fd = session_connect();
 	for (int i = 0; i < RECORDS; i++)
 		ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, i, SIZE), 0);
-	for (int i = 0; i < BAD; i++)
-		put_stored(&expected, true, i, SIZE);
 	close(fd);
 	victim = broker_worker_of(&broker, "t", 0);
 	broker_freeze(broker.pid);
@@ -380,7 +377,7 @@ START_TEST(bug_A19_flipped_bit_that_no_recovery_point_covers)
 	procs_patch_file(path, BAD * (SIZE + 8) + 8 + 50, payload + 50, 1);
 	remove_index("t", 0);
 	kill(broker.pid, SIGCONT);
-	ck_assert(broker_wait_log(&broker, "stays closed: the log on disk ends at offset 4, but 10 had been published", 30000));
+	ck_assert(broker_wait_log(&broker, ".log is damaged at position 432, offset 4", 30000));
 	fd = session_connect();
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 0, SIZE), WIRE_STORAGE_FAILURE);
 	ck_assert_int_eq(produce_seeded(fd, "t", 1, WIRE_FORCED, 0, SIZE), 0);
@@ -388,12 +385,10 @@ START_TEST(bug_A19_flipped_bit_that_no_recovery_point_covers)
 	close(fd);
 	broker_kill(&broker);
 	fd = session_reopen(NULL);
-	expect_log(fd, "t", 0, BAD, true, &expected);
-	ck_assert_int_eq(broker_count_log(&broker, "Records may be lost; the cut bytes were copied to t-0/"), 1);
-	strcpy(strrchr(path, '.'), ".cut");
-	ck_assert_int_eq(procs_file_size(path), (RECORDS - BAD) * (SIZE + 8));
+	ck_assert_int_eq(broker_count_log(&broker, ".log is damaged at position 432, offset 4"), 1);
+	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 0, SIZE), WIRE_STORAGE_FAILURE);
+	ck_assert_int_ge(procs_file_size(path), RECORDS * (SIZE + 8));
 	close(fd);
-	wire_bytes_free(&expected);
 	session_end();
 }
 END_TEST

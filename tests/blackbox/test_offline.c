@@ -478,8 +478,8 @@ static const struct {
 	{ "the last record's payload", LAST, 46, -1, -1, NULL, 0, "note: $/" LAST ": position 32, offset 8: 16 bytes of a write that "
 	    "was interrupted (a record whose sum does not fit)" },
 	{ "a record before the last one", LAST, 30, -1, -1, NULL, 6, "$/" LAST ": position 16, offset 7: 16 bytes (a record whose sum "
-	    "does not fit), 1 record; good records in this file: 1 before, 1 behind; after a power cut, the next start "
-	    "repairs this" },
+	    "does not fit), 1 record; good records in this file: 1 before, 1 behind; the next start keeps the "
+	    "partition closed" },
 };
 enum { DAMAGES = sizeof damages / sizeof damages[0] };
 

@@ -93,7 +93,7 @@ damage_and_leftovers(void)
 	segments_of(35);
 	logkit_segment_path(&kit, 27, path);
 	if (kit.settings.record_format == RECORD_CRC32C)
-		logkit_flip(path, 3 * 108 + 40);
+		logkit_change(path, 3 * 108 + 36, "\0\0\0\0\0\0\0", 8);	/* a hole */
 	else
 		logkit_change(path, 3 * 104, "\xFF\xFF\xFF\xFF", 4);
 	logkit_file_path(&kit, "00000000000000000030.log.tmp", path);

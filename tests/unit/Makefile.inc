@@ -7,7 +7,7 @@ suites += \
 	%D%/test_cgroup %D%/test_lock %D%/test_reload %D%/test_orders %D%/test_segment %D%/test_slice %D%/test_roll \
 	%D%/test_upkeep %D%/test_failed %D%/test_damage %D%/test_index_file \
 	%D%/test_manifest %D%/test_survey %D%/test_conversion %D%/test_replay %D%/test_shadow \
-	%D%/test_stop_marker %D%/test_caches %D%/test_walk %D%/test_backoff %D%/test_board \
+	%D%/test_stop_marker %D%/test_caches %D%/test_walk %D%/test_hole %D%/test_backoff %D%/test_board \
 	%D%/test_channel %D%/test_codec %D%/test_commit %D%/test_crc32c %D%/test_fetch %D%/test_hold %D%/test_jobs \
 	%D%/test_opening %D%/test_output %D%/test_produce %D%/test_record %D%/test_topics %D%/test_lib_caller \
 	%D%/test_lib_address %D%/test_lib_progress %D%/test_roster \

@@ -203,11 +203,13 @@ END_TEST
 
 /* ---- recovery ---- */
 
-START_TEST(bug_A19_damage_behind_the_recovery_point_is_cut)
+START_TEST(bug_A19_after_the_recovery_point_only_a_torn_end_is_cut)
 {
 	make_log(RECORD_CRC32C, 1000, 100);
 	logkit_flip(first_path, 1050 * 108 + 50);
-	open_with_line("cutting 5400 bytes", "offset 1050");
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "is damaged at position 113400, offset 1050"));
+	logkit_truncate(first_path, 1051 * 108);
+	open_with_line("cutting 108 bytes", "offset 1050");
 	ck_assert_int_eq(partition_log_end(kit.p), 1050);
 	ck_assert_int_eq(logkit_file_bytes(first_path), 1050 * 108);
 	logkit_expect(&kit, 0, 1050, 100);
@@ -261,6 +263,10 @@ START_TEST(a_point_whose_last_record_has_another_header_is_not_believed)
 	logkit_flip(first_path, 999 * (100 + header()));
 	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "ends at offset 999, but had been flushed up to offset 1000"));
 	logkit_remove_index(&kit, 0);
+	if (formats[_i] == RECORD_CRC32C) {
+		ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "is damaged at position"));
+		logkit_truncate(first_path, 1000 * (100 + header()));
+	}
 	free(logkit_open_with_lines(&kit));
 	ck_assert_int_eq(partition_log_end(kit.p), 999);
 	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
@@ -1305,7 +1311,7 @@ add_tests(TCase *tests)
 	tcase_add_test(tests, a_point_follows_the_durable_end_by_bytes);
 	tcase_add_test(tests, the_order_of_a_point);
 	tcase_add_loop_test(tests, every_segment_of_a_large_batch_has_its_index, 0, FORMATS);
-	tcase_add_test(tests, bug_A19_damage_behind_the_recovery_point_is_cut);
+	tcase_add_test(tests, bug_A19_after_the_recovery_point_only_a_torn_end_is_cut);
 	tcase_add_loop_test(tests, bug_A19_damage_ahead_of_the_recovery_point_stays, 0, 11);
 	tcase_add_loop_test(tests, a_point_whose_last_record_has_another_header_is_not_believed, 0, FORMATS);
 	tcase_add_loop_test(tests, recovery_starts_at_the_point, 0, FORMATS);

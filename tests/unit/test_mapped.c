@@ -652,7 +652,8 @@ START_TEST(a_cut_is_called_harmless_only_where_a_kill_can_cause_it)
 	begin(RECORD_CRC32C, 64 * KIB);
 	logkit_close(&kit);
 	memset(content + 2 * record_bytes(64), cuts[_i].length_byte, 4);
-	put(content, bytes);
+	/* With records after it, an impossible length would keep the log closed. */
+	put(content, cuts[_i].length_byte == 0 ? bytes : (size_t)(3 * record_bytes(64)));
 	kit.settings.mapped = cuts[_i].mapped;
 	kit.known.from_disk = true;
 	kit.known.failed = cuts[_i].failed;

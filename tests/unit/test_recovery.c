@@ -61,6 +61,33 @@ expect_recovered(const uint8_t *content, size_t bytes, int64_t end, size_t size)
 	logkit_expect(&kit, 0, end, size);
 }
 
+/* Loses one word of the payload at `position`, as a power cut can. */
+static void
+make_hole(int64_t position)
+{
+	size_t bytes;
+	uint8_t *whole = logkit_read_file(path, &bytes);
+
+	memset(whole + position + 16, 0, 8);
+	logkit_write_file(path, whole, bytes);
+	free(whole);
+}
+
+static void
+expect_closed_at_damage(const uint8_t *content, size_t bytes)
+{
+	size_t found_bytes;
+	uint8_t *found;
+
+	logkit_write_file(path, content, bytes);
+	logkit_remove_index(&kit, 0);
+	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "logbroker repair --drop-damaged --apply"));
+	found = logkit_read_file(path, &found_bytes);
+	ck_assert_uint_eq(found_bytes, bytes);
+	ck_assert_mem_eq(found, content, bytes);
+	free(found);
+}
+
 /* ---- torn ---- */
 
 /* `_i`: format, and whether the torn record is the only one. */
@@ -171,7 +198,7 @@ START_TEST(a_copy_that_root_makes_is_the_owners)
 	}
 	make_log(RECORD_CRC32C, 6, 64);
 	ck_assert_int_eq(chown(path, 4711, 4712), 0);
-	logkit_flip(path, 2 * 72 + 20);
+	make_hole(2 * 72);
 	logkit_open(&kit);
 	logkit_file_path(&kit, "00000000000000000000.cut", copy);
 	ck_assert_int_eq(stat(copy, &st), 0);
@@ -357,8 +384,8 @@ START_TEST(A19_what_is_cut_is_copied_aside)
 	char *lines;
 
 	make_log(RECORD_CRC32C, 6, 64);
+	make_hole(2 * 72);
 	whole = logkit_read_file(path, &bytes);
-	whole[2 * record + 20] ^= 1;
 	logkit_file_path(&kit, "00000000000000000000.cut", name);
 	logkit_catch_lines();
 	expect_recovered(whole, bytes, 2, 64);
@@ -375,7 +402,7 @@ START_TEST(A19_what_is_cut_is_copied_aside)
 	free(cut);
 	logkit_close(&kit);
 	/* Another one does not overwrite it; the same again is not copied again. */
-	whole[2 * record + 21] ^= 1;
+	whole[2 * record + 31] ^= 1;
 	expect_recovered(whole, bytes, 2, 64);
 	logkit_close(&kit);
 	expect_recovered(whole, bytes, 2, 64);
@@ -390,7 +417,7 @@ START_TEST(A19_what_is_cut_is_copied_aside)
 }
 END_TEST
 
-START_TEST(a_length_that_swallows_good_records_is_copied_aside)
+START_TEST(a_length_that_swallows_good_records_keeps_the_log_closed)
 {
 	size_t bytes, record = 64 + 8;
 	uint8_t *whole;
@@ -398,8 +425,7 @@ START_TEST(a_length_that_swallows_good_records_is_copied_aside)
 	make_log(RECORD_CRC32C, 6, 64);
 	whole = logkit_read_file(path, &bytes);
 	bytes_put_u32(whole + 2 * record, 5000);
-	expect_recovered(whole, bytes, 2, 64);
-	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
+	expect_closed_at_damage(whole, bytes);
 	free(whole);
 	logkit_end(&kit);
 }
@@ -444,7 +470,7 @@ START_TEST(recovered_is_forced_in_order)
 
 	make_log(RECORD_CRC32C, 6, 64);
 	whole = logkit_read_file(path, &bytes);
-	whole[2 * record + 20] ^= 1;
+	memset(whole + 2 * record + 16, 0, 8);
 	logkit_write_file(path, whole, bytes);
 	snprintf(expected, sizeof(expected), "create 00000000000000000000.cut.tmp;write 00000000000000000000.cut.tmp;"
 	    "force 00000000000000000000.cut.tmp;rename 00000000000000000000.cut;fsync t-0;"
@@ -679,7 +705,7 @@ START_TEST(a_sum_that_a_client_made_up_does_not_close_a_plain_log)
 }
 END_TEST
 
-/* A crc32c log whose first record is damaged, with nothing else to tell: cut, and never taken for plain. */
+/* A crc32c log whose first record is damaged, with nothing else to tell: closed, and never taken for plain. */
 START_TEST(a_damaged_first_record_is_not_the_other_format)
 {
 	size_t bytes;
@@ -689,8 +715,7 @@ START_TEST(a_damaged_first_record_is_not_the_other_format)
 	whole = logkit_read_file(path, &bytes);
 	logkit_remove_manifest(&kit);
 	whole[20] ^= 1;
-	expect_recovered(whole, bytes, 0, 64);
-	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
+	expect_closed_at_damage(whole, bytes);
 	free(whole);
 	logkit_end(&kit);
 }
@@ -703,9 +728,10 @@ START_TEST(old_data_before_a_hole_is_not_the_other_format)
 	size_t bytes;
 	uint8_t *whole;
 
-	make_log(RECORD_CRC32C, 5, 64);
+	make_log(RECORD_CRC32C, 12, 64);
 	whole = logkit_read_file(path, &bytes);
 	logkit_remove_manifest(&kit);
+	memset(whole, 0xEE, 512);
 	memcpy(whole, old, sizeof(old));
 	expect_recovered(whole, bytes, 0, 64);
 	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);
@@ -1053,7 +1079,7 @@ START_TEST(bug_B12_a_full_disk_keeps_a_log_closed_only_as_long_as_it_is_full)
 		logkit_begin(&kit, RECORD_CRC32C, 1000);
 	} else {
 		make_log(RECORD_CRC32C, 3, 64);
-		logkit_flip(path, 20);
+		make_hole(0);
 	}
 	logkit_set_fault((struct logkit_fault){ .call = calls[_i], .at = 1, .error = ENOSPC });
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
@@ -1068,7 +1094,7 @@ START_TEST(bug_B12_a_full_disk_keeps_a_log_closed_only_as_long_as_it_is_full)
 }
 END_TEST
 
-/* Any bytes at all behind a good prefix: opens, keeps the prefix, and a second opening finds nothing to do. */
+/* Any bytes at all after a good prefix: the log stays closed, or keeps the prefix and a second opening finds nothing to do. */
 START_TEST(random_damage_keeps_the_prefix)
 {
 	unsigned seed = (unsigned)time(NULL) * 2 + (unsigned)getpid();
@@ -1092,7 +1118,13 @@ START_TEST(random_damage_keeps_the_prefix)
 			damaged[i] = round % 3 == 0 ? 0 : (uint8_t)rand();
 		logkit_write_file(path, damaged, bytes - (round % 2 == 0 ? 0 : (size_t)rand() % 100));
 		logkit_remove_index(&kit, 0);
-		logkit_open(&kit);
+		free(damaged);
+		partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
+		kit.p = kit.opened.partition;
+		if (kit.p == NULL) {
+			ck_assert_ptr_nonnull(strstr(kit.opened.why, "is damaged at position"));
+			continue;
+		}
 		end = partition_log_end(kit.p);
 		ck_assert_int_ge(end, (int64_t)(from / record) - 2);
 		logkit_expect(&kit, 0, end, 64);
@@ -1101,7 +1133,6 @@ START_TEST(random_damage_keeps_the_prefix)
 		ck_assert_int_eq(partition_log_end(kit.p), end + 1);
 		ck_assert_int_eq(kit.opened.truncated_bytes, 0);
 		logkit_close(&kit);
-		free(damaged);
 	}
 	free(logkit_caught_lines());
 	free(whole);
@@ -1124,7 +1155,7 @@ add_tests(TCase *tests)
 	tcase_add_test(tests, bug_A21_second_page_of_the_last_record_zeroed);
 	tcase_add_test(tests, zeros_behind_the_end_are_no_content);
 	tcase_add_test(tests, A19_what_is_cut_is_copied_aside);
-	tcase_add_test(tests, a_length_that_swallows_good_records_is_copied_aside);
+	tcase_add_test(tests, a_length_that_swallows_good_records_keeps_the_log_closed);
 	tcase_add_loop_test(tests, a_large_torn_record, 0, FORMATS);
 	tcase_add_test(tests, recovered_is_forced_in_order);
 	tcase_add_test(tests, a_new_log_is_forced_up_to_the_directory_above);

@@ -15,7 +15,7 @@
 #include "tests/kit/unit.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
-#include "client/tool/offline/walk.h"
+#include "worker/recovery/walk.h"
 
 enum { STEPS_MAX = 4096, HEADER = 8 };
 

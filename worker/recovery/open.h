@@ -8,7 +8,7 @@
 struct journal_entry;
 struct journal_set;
 
-enum { PARTITION_WHY_BYTES = 512 };
+enum { PARTITION_WHY_BYTES = 1536 };
 
 struct partition_opened {
 	/*
@@ -63,6 +63,7 @@ struct partition_known {
 	struct times marks;		/* with released: the last time marks of that process; borrowed */
 	const struct journal_entry *replayed;	/* set by partition_open: the last run that the log has, or NULL */
 	const struct journal_set *journals;	/* to replay first; NULL = none */
+	const char *data_dir;		/* its path, for the commands in messages; may be NULL */
 };
 
 /*

@@ -52,6 +52,12 @@ recovery_only_lacks(const struct partition_known *known, int error)
 	return file_is_shortage(error) && known->published_end < 0;
 }
 
+static inline const char *
+recovery_name_data_dir(const struct partition_known *known)
+{
+	return known->data_dir != NULL ? known->data_dir : "DATA_DIR";
+}
+
 /* Returns 0, or -1 with the reason in `why`; the log is then closed, and untouched unless a step of the cut failed. */
 int recovery_run(struct recovery *recovery);
 

@@ -406,6 +406,7 @@ begin(struct lane *lane, struct openings *all)
 		.retention_age_ms = settings->retention_age_ms,
 	};
 	o->known = known_of(lane);
+	o->known.data_dir = lane->worker->data_dir;
 	if (lane_needs_journal(lane))
 		o->own_journal = lane->journal.file->journal.name;
 	else if (!lane->was_open)

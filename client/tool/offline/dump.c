@@ -16,7 +16,7 @@
 #include "client/tool/verb.h"
 #include "common/bytes.h"
 #include "worker/storage/segment.h"
-#include "client/tool/offline/walk.h"
+#include "worker/recovery/walk.h"
 
 struct dump {
 	const struct options *options;

@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "client/tool/offline/caches.h"
-#include "client/tool/offline/hole.h"
 #include "client/tool/offline/unlisted.h"
-#include "client/tool/offline/walk.h"
 #include "worker/recovery/format.h"
+#include "worker/recovery/hole.h"
+#include "worker/recovery/walk.h"
 
 enum {
 	LOOKS_MAX = 20,		/* at a segment that keeps changing */
@@ -187,15 +187,38 @@ drop_journaled(struct look *look, const struct journaled *journaled)
 		look->torn_bytes = 0;
 }
 
-/* Judges the active segment as the next start will. */
-static void
+/* If the first finding is a hole, ends the log there and replaces all findings with one note. Returns 0, or -1 with errno. */
+static int
+judge_hole(const struct examine *e, struct look *look, int fd)
+{
+	struct finding *first = &look->found[0];
+	bool after_replay = first->position > 0 && first->position == e->journaled.replay_end, damaged;
+
+	if (first->kind != FINDING_BAD_RECORD || !first->last || look->note.kind == FINDING_UNREADABLE_INDEX)
+		return 0;
+	if (hole_judge(fd, first->position, look->file_bytes, after_replay, &damaged) == -1)
+		return errno == ENOMEM ? -1 : 0;
+	if (damaged)
+		return 0;
+	first->kind = FINDING_HOLE;
+	look->count = 1;
+	look->more = 0;
+	look->records = first->before;
+	look->bytes = first->position;
+	look->end = first->offset;
+	return 0;
+}
+
+/* Judges the active segment as the next start will. Returns 0, or -1 with errno. */
+static int
 judge_active(const struct examine *e, const struct survey *survey, struct look *look, int fd)
 {
 	drop_journaled(look, &e->journaled);
 	if (survey->verdict == SURVEY_ACTIVE_SHORT)
 		add_lost_end(look, survey->flushed_end);
 	else if (look->count > 0 && !e->in_backup && !is_running(e))
-		hole_judge(look, fd);
+		return judge_hole(e, look, fd);
+	return 0;
 }
 
 static enum outcome
@@ -215,7 +238,7 @@ look_once(const struct examine *e, const struct survey *survey, int64_t base, st
 		return errno == ENOMEM ? FAILED : UNOPENED;
 	done = look_with_index(e, fd, base, active ? -1 : manifest->sealed[at].end, look);
 	if (done == 0 && active)
-		judge_active(e, survey, look, fd);
+		done = judge_active(e, survey, look, fd);
 	if (file_close(fd, done) == -1)
 		return errno == ENOMEM ? FAILED : UNOPENED;
 	return CHECKED;

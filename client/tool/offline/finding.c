@@ -241,8 +241,7 @@ static const char restore_or_accept[] =
 static const char move_away[] = "the broker ignores it; move it elsewhere";
 static const char keep_aside[] = "the broker ignores it; move it elsewhere, where logbroker dump can salvage its records";
 
-#define BEFORE_START "after a power cut, the next start repairs this: it cuts the log here and saves the rest in a .cut file; " \
-	"otherwise restore the file from a copy before that start"
+#define STAYS_CLOSED "the next start keeps the partition closed; restore the file from a copy"
 #define SEE_UNDO "see \"Undo an accepted loss\" in logbroker-operations(7)"
 
 static const struct {
@@ -376,7 +375,7 @@ finding_remedy(const struct finding *finding)
 	if (finding->shortened || kinds[finding->kind].remedy == restore_or_accept)
 		return finding->repairing ? "only a backup can bring these records back" : restore_or_accept;
 	if (finding->last && kinds[finding->kind].remedy == restore)
-		return can_drop ? BEFORE_START ", or run logbroker repair --drop-damaged" : BEFORE_START;
+		return can_drop ? STAYS_CLOSED ", or stop the broker and run logbroker repair --drop-damaged" : STAYS_CLOSED;
 	if (kinds[finding->kind].remedy == restore && !can_drop)
 		return restore_only;
 	if (finding->kind == FINDING_SURPLUS && can_drop)

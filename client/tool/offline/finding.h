@@ -73,7 +73,7 @@ struct finding {
 	bool plain;		/* the log has no checksums */
 	enum record_verdict verdict;
 	bool length_only;	/* the payload of the record is good */
-	bool last;		/* of the last segment, which the broker's next start cuts there */
+	bool last;		/* in the last segment, where the broker's next start reads it */
 	bool at_least;		/* `records` comes from the recovery point, and more may have followed it */
 	bool shortened;		/* at the end of a sealed segment that has lost bytes */
 	bool in_backup, repairing;	/* see struct examine */

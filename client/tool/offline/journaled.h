@@ -11,6 +11,7 @@ enum { JOURNALED_FINDINGS_MAX = 8 };
 /* All fields are zero if the journals have no records for the log. */
 struct journaled {
 	int64_t from, to;	/* positions in the active segment that the next start restores */
+	int64_t replay_end;	/* position after the records that are restored, by now or by the next start */
 	int64_t lost_end;	/* end offset of records that cannot be restored, because earlier ones are lost; else 0 */
 	struct index_mark begin, end;	/* of the records in either case */
 	bool failed;		/* the result is incomplete, so the log must not be changed */

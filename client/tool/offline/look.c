@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "worker/storage/segment.h"
-#include "client/tool/offline/walk.h"
+#include "worker/recovery/walk.h"
 
 enum { PROGRESS_BYTES = 4 * 1024 * 1024 };
 

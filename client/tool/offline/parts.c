@@ -3,7 +3,7 @@
 
 #include <sys/param.h>
 
-#include "client/tool/offline/walk.h"
+#include "worker/recovery/walk.h"
 #include "common/array.h"
 #include "worker/storage/file.h"
 #include "worker/storage/index_layout.h"

@@ -1,5 +1,5 @@
 /* Reading segment files past their damage. */
-#include "client/tool/offline/walk.h"
+#include "worker/recovery/walk.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -7,6 +7,7 @@
 
 #include "common/bytes.h"
 #include "common/crc32c.h"
+#include "worker/storage/direct.h"
 #include "worker/storage/scan.h"
 #include "worker/storage/segment.h"
 
@@ -49,7 +50,7 @@ readable_end(const struct piece *piece, int64_t position)
 	int64_t at = position + (int64_t)piece_left(piece, position), end = position + (int64_t)piece->capacity;
 
 	while (at < end) {
-		ssize_t n = segment_read(piece->fd, block, (size_t)(BLOCK_BYTES - at % BLOCK_BYTES), at);
+		ssize_t n = direct_read(piece->fd, block, (size_t)(BLOCK_BYTES - at % BLOCK_BYTES), at);
 
 		if (n <= 0)
 			break;
@@ -290,7 +291,7 @@ check_sum(struct walk *walk, int64_t position, int64_t end, bool *fits)
 	bytes = malloc(size);
 	if (bytes == NULL)
 		return -1;
-	if (segment_read(walk->piece.fd, bytes, size, position) == (ssize_t)size)
+	if (direct_read(walk->piece.fd, bytes, size, position) == (ssize_t)size)
 		*fits = crc32c(bytes + header, size - header) == bytes_get_u32(bytes + 4);
 	free(bytes);
 	return 0;

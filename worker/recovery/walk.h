@@ -1,6 +1,6 @@
 /*
- * Reading a segment file record by record to its very end, past whatever is damaged in it: what the offline tools know
- * of a log. Where no valid record stands, reading goes on at the next place where one does. Only sums can tell that
+ * Reading a segment file record by record to its very end, past whatever is damaged in it: for hole.c and the offline
+ * tools. Where no valid record stands, reading goes on at the next place where one does. Only sums can tell that
  * place: in plain, what stands behind the first damage is not told apart. A place that the disk refuses to read is
  * damage like any other. Changes nothing; knows no offsets and no other files. Memory is bounded by twice the largest
  * possible record.

@@ -1,0 +1,113 @@
+/* Tells damage in the end of an active segment from the holes of a power cut. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "common/record.h"
+#include "tests/kit/unit.h"
+#include "worker/recovery/hole.h"
+#include "worker/storage/file.h"
+
+enum { SECTOR = 512, HEADER = 8, FILE_BYTES = 8192, SMALL = 300, LARGE = 1500 };
+
+static uint8_t file[FILE_BYTES];
+
+/* Puts a record of `size` bytes at `position`, and small ones after it. */
+static void
+make_file(int position, int size)
+{
+	uint8_t payload[LARGE], *next;
+
+	memset(file, 0, sizeof(file));
+	memset(payload, ' ', sizeof(payload));
+	next = record_put(file + position, RECORD_CRC32C, payload, (size_t)size);
+	while (next + HEADER + SMALL <= file + FILE_BYTES)
+		next = record_put(next, RECORD_CRC32C, payload, SMALL);
+}
+
+static bool
+is_damaged(int position, bool after_replay)
+{
+	int fd = memfd_create("segment", MFD_CLOEXEC);
+	bool damaged;
+
+	ck_assert_int_eq(segment_write(fd, file, sizeof(file), 0), 0);
+	ck_assert_int_eq(hole_judge(fd, position, FILE_BYTES, after_replay, &damaged), 0);
+	close(fd);
+	return damaged;
+}
+
+/* `_i` is the size. A space becomes a zero by one bit. */
+START_TEST(every_flipped_bit_is_damage)
+{
+	for (int bit = 0; bit < 8 * (HEADER + _i); bit += bit < 8 * 2 * HEADER ? 1 : 7) {
+		make_file(400, _i);
+		file[400 + bit / 8] ^= (uint8_t)(1 << bit % 8);
+		ck_assert_msg(is_damaged(400, false), "bit %d", bit);
+	}
+}
+END_TEST
+
+/* `_i` is the record's position in its word. The store of a length is separate. */
+START_TEST(every_lost_word_is_a_hole)
+{
+	int position = 400 + _i, end = position + HEADER + SMALL;
+
+	for (int from = position, to; from < end; from = to) {
+		to = from - from % 8 + 8;
+		to = from < position + 4 && to > position + 4 ? position + 4 : to > end ? end : to;
+		make_file(position, SMALL);
+		memset(file + from, 0, (size_t)(to - from));
+		ck_assert_msg(!is_damaged(position, false), "bytes %d to %d", from, to);
+	}
+}
+END_TEST
+
+static const struct {
+	int position, size;	/* of the record */
+	int from, to, byte;	/* what is overwritten, and with what */
+	bool after_replay, damaged;
+} rows[] = {
+	{ 400, SMALL, 400, SECTOR, 0, false, false },		/* the sector is older than the record */
+	{ 509, SMALL, 509, SECTOR, 0, false, false },		/* so it has a part of the length */
+	{ 400, LARGE, SECTOR, 2 * SECTOR, 0, false, false },	/* a sector is missing */
+	{ 400, LARGE, SECTOR, 2 * SECTOR, 0xEE, false, false },	/* or has its former content */
+	{ 400, SMALL, SECTOR, 2 * SECTOR, 0xEE, false, false },
+	{ 400, SMALL, 400, SECTOR, 0xEE, true, false },		/* a replay has overwritten a part of that content */
+	{ 400, SMALL, 400, SECTOR, 0xEE, false, true },
+	{ 400, SMALL, 450, 550, 0xEE, false, true },
+	{ 400, SMALL, 700, 720, 0xEE, false, true },		/* two records */
+	{ 400, SMALL, 400, 404, 0xEE, false, true },
+	{ 8, SMALL, 20, 21, 0xEE, true, true },
+};
+
+START_TEST(only_a_lost_write_is_a_hole)
+{
+	make_file(rows[_i].position, rows[_i].size);
+	memset(file + rows[_i].from, rows[_i].byte, (size_t)(rows[_i].to - rows[_i].from));
+	ck_assert_int_eq(is_damaged(rows[_i].position, rows[_i].after_replay), rows[_i].damaged);
+}
+END_TEST
+
+START_TEST(a_torn_record_is_no_damage_if_its_payload_has_records)
+{
+	make_file(HEADER, SMALL);
+	bytes_put_u32(bytes_put_u32(file, 2 * FILE_BYTES), 0x12345678);
+	ck_assert(!is_damaged(0, false));
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("hole");
+	TCase *tests = unit_add_case(suite, "hole", UNIT_TIMEOUT_S);
+
+	tcase_add_loop_test(tests, every_flipped_bit_is_damage, SMALL, SMALL + 1);
+	tcase_add_loop_test(tests, every_flipped_bit_is_damage, LARGE, LARGE + 1);
+	tcase_add_loop_test(tests, every_lost_word_is_a_hole, 0, 8);
+	tcase_add_loop_test(tests, only_a_lost_write_is_a_hole, 0, sizeof(rows) / sizeof(rows[0]));
+	tcase_add_test(tests, a_torn_record_is_no_damage_if_its_payload_has_records);
+	return unit_run(suite);
+}
