@@ -88,6 +88,7 @@ struct options {
 	bool payload;
 	bool apply;
 	bool drop_damaged;
+	bool drop_journal;
 	bool strict;			/* reload */
 	bool quick, keep_damaged;	/* backup */
 

@@ -456,6 +456,8 @@ static const struct option option_table[] = {
 	{ "--apply", NULL, VERB_REPAIR, FLAG(apply), NULL, "change the files; without it, only show the plan" },
 	{ "--drop-damaged", NULL, VERB_REPAIR, FLAG(drop_damaged), NULL,
 	    "also turn damaged records into gaps; other offsets stay" },
+	{ "--drop-journal", NULL, VERB_REPAIR, FLAG(drop_journal), NULL,
+	    "replay and remove the journals; give up their records that fit no log" },
 	{ "--before", "LIMIT", VERB_TRIM, SETTER(set_before), NULL,
 	    "records before an offset, or a time: 7d (ago), yesterday or @SECONDS" },
 	{ "--all", NULL, VERB_TRIM, FLAG(all), NULL, "all records that exist now" },

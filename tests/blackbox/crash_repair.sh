@@ -82,10 +82,195 @@ a_hole_needs_no_operator() {
 	stop_broker
 }
 
+# append TOPIC FIRST LAST: a request and a flush for each record.
+append() {
+	local number
+	for number in $(seq "$2" "$3"); do
+		printf '%s %090d\n' "$1" "$number" | logbroker produce -a forced "$1"
+	done
+}
+
+# has_records TOPIC WRITER LAST: the topic has exactly the records that were appended to the topic WRITER.
+has_records() {
+	read_topic "$1" | cmp - <(seq -f "$2 %090g" 0 "$3")
+}
+
+has_no_journal() {
+	! compgen -G 'data/*.journal' >/dev/null
+}
+
+# In the directory "trial", undoes the last append to each topic. Succeeds if the journals would restore both.
+is_journaled() {
+	rm -rf trial
+	cp -r data trial
+	truncate -s -100 trial/[ab]-0/$segment
+	[ "$(logbroker verify trial | grep -c 'must be restored')" -eq 2 ]
+}
+
+# Appends to a and b until the journals have their records $last. Leaves the broker frozen.
+append_until_journaled() {
+	local deadline=$((SECONDS + 120))
+	while [ $SECONDS -lt $deadline ]; do
+		append a $((last + 1)) $((last + 20)) &
+		append b $((last + 1)) $((last + 20))
+		wait $!
+		last=$((last + 20))
+		signal_broker STOP
+		! is_journaled || return 0
+		signal_broker CONT
+	done
+	return 1
+}
+
+# Leaves topics a and b with the records 0 to $last, of which at least the last is only in a journal.
+cut_power() {
+	last=-1
+	configure 'a b'
+	start_broker
+	append_until_journaled
+	kill_broker
+	truncate -s -100 data/[ab]-0/$segment
+}
+
+# "TOPIC...": the topics of the next start.
+a_renamed_topic_gets_its_journaled_records() {
+	cut_power
+	mv data/a-0 data/c-0
+	configure "$1"
+	start_broker
+	has_records c a $last
+	has_records b b $last
+	[[ $1 != a* ]] || [ -z "$(read_topic a)" ]
+	has_no_journal
+	stop_broker
+}
+
+# WORKERS: with two, each log is in the journal of the other worker.
+swapped_topics_get_their_journaled_records() {
+	LOGBROKER_TEST_WORKERS=$1
+	cut_power
+	mv data/a-0 aside
+	mv data/b-0 data/a-0
+	mv aside data/b-0
+	start_broker
+	has_records a b $last
+	has_records b a $last
+	has_no_journal || grep -q 'journal stays in data_dir' broker.err
+	stop_broker
+	has_no_journal
+}
+
+the_journal_waits_for_a_directory_that_is_away() {
+	cut_power
+	mv data/a-0 aside
+	start_broker
+	grep -q 'a-0: stays closed: its directory has no log' broker.err
+	has_records b b $last
+	stop_broker
+	mv -T aside data/a-0
+	start_broker
+	has_records a a $last
+	stop_broker
+}
+
+a_longer_log_in_the_place_of_another_is_reported() {
+	configure a
+	start_broker
+	numbers 0 9999 | logbroker produce a
+	stop_broker
+	mv data/a-0 longer
+	cut_power
+	rm -r data/a-0
+	mv longer data/a-0
+	start_broker
+	grep -q "a-0: this log was replaced.* to $last;" broker.err
+	stop_broker
+}
+
+# "TOPIC...": the topics of the next start.
+one_command_releases_the_journal_of_a_deleted_topic() {
+	LOGBROKER_TEST_WORKERS=1
+	cut_power
+	rm -r data/a-0
+	configure "$1"
+	start_broker
+	grep -q 'journal stays in data_dir: .* partition a-0. Trim' broker.err
+	has_status 9 logbroker repair --drop-journal --apply data 2>/dev/null
+	run_printed_repair 6
+	grep -q "a-0: giving up offsets .* to $last " repair.err
+	has_no_journal
+	start_broker
+	has_records b b $last
+	has_status 1 grep -q 'stays' broker.err
+	stop_broker
+}
+
+dropping_the_journal_keeps_the_records_that_fit() {
+	cut_power
+	has_status 2 logbroker repair --drop-journal --apply data/a-0 2>/dev/null
+	logbroker repair --drop-journal data >/dev/null 2>&1
+	has_status 1 has_no_journal
+	logbroker repair --drop-journal --apply data >/dev/null 2>&1
+	has_no_journal
+	start_broker
+	has_records a a $last
+	stop_broker
+}
+
+# The large append flushes each segment, so the later entries do not continue the copy.
+one_command_opens_the_copy_of_a_running_broker() {
+	local name
+	last=9
+	configure 'a b'
+	start_broker
+	mkdir copy
+	for name in a b; do
+		append $name 0 $last
+		cp -r data/$name-0 copy
+		seq -f "$name %090g" 10 999 | logbroker produce $name
+	done
+	last=999
+	append_until_journaled
+	cp data/*.journal copy
+	kill_broker
+	rm -r data
+	mv copy data
+	start_broker
+	[ "$(grep -c 'stays closed: .* copied data_dir from a running broker' broker.err)" -eq 2 ]
+	run_printed_repair 6
+	start_broker
+	for name in a b; do
+		append $name 10 10
+		has_records $name $name 10
+	done
+	stop_broker
+}
+
+a_trim_leaves_nothing_in_the_journal_of_an_earlier_broker() {
+	cut_power
+	configure 'A a b'
+	start_broker
+	logbroker trim a --all --apply >/dev/null
+	has_status 1 grep -rq 'a 0000' data
+	has_status 1 grep -q 'stays' broker.err
+	stop_broker
+}
+
 check damage_after_the_recovery_point_keeps_the_partition_closed file 92 50 1
 check damage_after_the_recovery_point_keeps_the_partition_closed file 92 1 1
 check damage_after_the_recovery_point_keeps_the_partition_closed mapped 92 50 255
 check damage_after_the_recovery_point_keeps_the_partition_closed file 3000 1500 4
 check a_hole_needs_no_operator file 15360 512
 check a_hole_needs_no_operator mapped 15040 8
+check a_renamed_topic_gets_its_journaled_records 'b c'
+check a_renamed_topic_gets_its_journaled_records 'a b c'
+check swapped_topics_get_their_journaled_records 1
+check swapped_topics_get_their_journaled_records 2
+check the_journal_waits_for_a_directory_that_is_away
+check a_longer_log_in_the_place_of_another_is_reported
+check one_command_releases_the_journal_of_a_deleted_topic b
+check one_command_releases_the_journal_of_a_deleted_topic 'a b'
+check dropping_the_journal_keeps_the_records_that_fit
+check one_command_opens_the_copy_of_a_running_broker
+check a_trim_leaves_nothing_in_the_journal_of_an_earlier_broker
 finish

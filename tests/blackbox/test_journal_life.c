@@ -156,7 +156,7 @@ START_TEST(the_journal_waits_for_a_topic_that_is_not_configured)
 	cut_power();
 	broker_restart(&broker, &(struct broker_config){ .topics = "a = 1\n" });
 	broker_stop(&broker);
-	ck_assert_int_eq(broker_count_log(&broker, "holds acknowledged records of partition b-0"), 1);
+	ck_assert_int_eq(broker_count_log(&broker, "holds acknowledged records of partition b-0"), 2);	/* start and stop */
 	fd = session_reopen(&config);
 	check_and_stop();
 }

@@ -33,7 +33,7 @@ start_other_worker(int data_fd, const struct partition_settings *settings)
 		partition_open(data_fd, name, settings, &known, &opened);
 		partition_close(opened.partition);
 	}
-	replay_sweep(data_fd, &set, false);
+	replay_sweep(data_fd, &set, NULL);
 	journal_set_free(&set);
 }
 
@@ -47,6 +47,6 @@ powercut_journal_open(int data_fd, const char *name, const struct partition_sett
 	ck_assert_int_eq(journal_set_read(&set, data_fd, &(struct journal_owner){ .worker = 1 }), 0);
 	known.journals = &set;
 	partition_open(data_fd, name, settings, &known, opened);
-	replay_sweep(data_fd, &set, false);
+	replay_sweep(data_fd, &set, NULL);
 	journal_set_free(&set);
 }

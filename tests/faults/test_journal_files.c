@@ -97,7 +97,7 @@ start_worker(void)
 	    &(struct partition_known){ .published_end = -1, .from_disk = true, .journals = &set }, &opened);
 	end = opened.partition == NULL ? -1 : partition_log_end(opened.partition);
 	partition_close(opened.partition);
-	replay_sweep(kit.data_fd, &set, false);
+	replay_sweep(kit.data_fd, &set, NULL);
 	journal_set_free(&set);
 	return end;
 }

@@ -54,7 +54,7 @@ start_worker(void)
 	partition_open(root_fd, "t-0", &settings, &(struct partition_known){ .published_end = -1, .journals = &set }, &opened);
 	end = opened.partition == NULL ? -1 : partition_log_end(opened.partition);
 	partition_close(opened.partition);
-	replay_sweep(root_fd, &set, true);
+	replay_sweep(root_fd, &set, &(struct replay_reporter){ .data_dir = "data", .topics = &(struct topics){ 0 } });
 	journal_set_free(&set);
 	return end;
 }

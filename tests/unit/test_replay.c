@@ -83,7 +83,7 @@ cut_power(int64_t kept_bytes)
 static bool
 survives_sweep(void)
 {
-	replay_sweep(kit.data_fd, &set, false);
+	replay_sweep(kit.data_fd, &set, NULL);
 	return access(file, F_OK) == 0;
 }
 
@@ -346,7 +346,7 @@ START_TEST(no_fault_makes_needed_records_look_obsolete)
 
 		cut_power(FLUSHED * RECORD + 9);
 		begin_fault(_i, n);
-		replay_sweep(kit.data_fd, &set, false);
+		replay_sweep(kit.data_fd, &set, NULL);
 		end_fault(n);
 		ck_assert_int_eq(access(file, F_OK), 0);
 		begin_fault(_i, n);
@@ -414,7 +414,7 @@ START_TEST(a_run_of_another_format_segment_or_directory_is_foreign)
 		run.base = 1;
 	else
 		run.name = "t-1";
-	ck_assert_int_eq(replay_judge(kit.data_fd, &run), REPLAY_FOREIGN);
+	ck_assert_int_eq(replay_judge(kit.data_fd, &run), _i < 2 ? REPLAY_FOREIGN : REPLAY_NO_LOG);
 }
 END_TEST
 
@@ -433,7 +433,7 @@ START_TEST(the_journal_of_a_missing_segment_stays_and_is_reported)
 	cut_power(FLUSHED * RECORD);
 	ck_assert_int_eq(unlink(segment), 0);
 	ck_assert_int_eq(replay_judge(kit.data_fd, &set.runs[0].entry), REPLAY_NO_SEGMENT);
-	replay_sweep(kit.data_fd, &set, true);
+	replay_sweep(kit.data_fd, &set, &(struct replay_reporter){ .data_dir = "data", .topics = &(struct topics){ 0 } });
 	ck_assert_int_eq(access(file, F_OK), 0);
 	expect_line("holds acknowledged records of partition t-0");
 }

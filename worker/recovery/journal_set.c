@@ -10,6 +10,7 @@
 #include "common/array.h"
 #include "common/bytes.h"
 #include "common/crc32c.h"
+#include "common/topics.h"
 #include "worker/storage/direct.h"
 #include "worker/storage/file.h"
 #include "worker/storage/segment.h"
@@ -235,19 +236,119 @@ fail_reading(struct journal_set *set, const char *name)
 	return -1;
 }
 
-static bool
-is_wanted(const char *name, const struct journal_owner *reader)
+/* The owner reports damage and errors, so they close no partition of the borrower. */
+static int
+borrow_file(struct journal_set *set, int data_fd, const char *name)
 {
+	size_t run_count = set->run_count;
+
+	if (add_file(set, data_fd, name) == -1) {
+		if (file_is_shortage(errno))
+			return -1;
+		set->run_count = run_count;
+	}
+	set->files[set->file_count - 1].is_borrowed = true;
+	set->files[set->file_count - 1].damage_position = -1;
+	return 0;
+}
+
+static int
+add_if_wanted(struct journal_set *set, int data_fd, const char *name, const struct journal_owner *reader, bool borrows)
+{
+	bool is_shared;
+	long worker;
 	char *rest;
 
 	if (fnmatch("worker-*.journal", name, 0) != 0 && fnmatch("worker-*.journal.tmp", name, 0) != 0)
-		return false;
-	return reader == NULL || strtol(name + strlen("worker-"), &rest, 10) == reader->worker ||
-	    strtoull(rest + 1, NULL, 16) != reader->broker_id;
+		return 0;
+	worker = strtol(name + strlen("worker-"), &rest, 10);
+	is_shared = reader == NULL || strtoull(rest + 1, NULL, 16) != reader->broker_id;
+	if (!is_shared && worker != reader->worker)
+		return borrows ? borrow_file(set, data_fd, name) : 0;
+	if (add_file(set, data_fd, name) == -1)
+		return -1;
+	set->files[set->file_count - 1].is_shared = is_shared;
+	return 0;
 }
 
-int
-journal_set_read(struct journal_set *set, int data_fd, const struct journal_owner *reader)
+/* Gives zeros if the log has no readable manifest. Fails only if memory or descriptors are short. */
+static int
+read_identity(int data_fd, const char *name, uint8_t *identity)
+{
+	int dir_fd = syscalls.open(data_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
+	enum manifest_state state;
+	struct manifest manifest;
+
+	memset(identity, 0, MANIFEST_IDENTITY_BYTES);
+	if (dir_fd == -1 || manifest_read(dir_fd, &manifest, &state) == -1) {
+		int done = file_is_shortage(errno) ? -1 : 0;
+
+		return dir_fd == -1 ? done : file_close(dir_fd, done);
+	}
+	if (state == MANIFEST_ABSENT && manifest_read_outdated(dir_fd, &manifest) == -1)
+		return file_close(dir_fd, -1);
+	memcpy(identity, manifest.identity, MANIFEST_IDENTITY_BYTES);
+	manifest_free(&manifest);
+	return file_close(dir_fd, 0);
+}
+
+/* Gives the run at index `at` to the directory `name`. If a copy of that directory has it already, the run is doubled. */
+static int
+move_run(struct journal_set *set, size_t at, const char *name)
+{
+	struct journal_run *run;
+
+	if (array_reserve(&set->runs, &set->run_capacity, set->run_count + 1, sizeof(*run)) == -1)
+		return -1;
+	run = &set->runs[at];
+	if (!run->is_stray) {
+		run = &set->runs[set->run_count++];
+		*run = set->runs[at];
+		run->entry.times = (struct times){ 0 };
+	}
+	run->is_stray = false;
+	run->entry.name = run->new_name = strdup(name);
+	return run->new_name == NULL ? -1 : 0;
+}
+
+static int
+follow_renamed_logs(struct journal_set *set, DIR *dir)
+{
+	uint8_t identity[MANIFEST_IDENTITY_BYTES];
+	size_t count = set->run_count;
+	const struct dirent *file;
+	bool has_strays = false;
+
+	for (size_t i = 0; i < count; i++) {
+		struct journal_run *run = &set->runs[i];
+
+		if (read_identity(dirfd(dir), run->entry.name, identity) == -1)
+			return -1;
+		run->is_stray = memcmp(identity, run->entry.identity, sizeof(identity)) != 0;
+		has_strays |= run->is_stray;
+	}
+	if (!has_strays)
+		return 0;
+	rewinddir(dir);
+	while ((errno = 0, file = readdir(dir)) != NULL) {
+		if (topics_parse_directory(file->d_name) < 0)
+			continue;
+		if (read_identity(dirfd(dir), file->d_name, identity) == -1)
+			return -1;
+		for (size_t i = 0; i < count; i++) {
+			const struct journal_run *run = &set->runs[i];
+			bool is_sought = run->is_stray || run->new_name != NULL;
+
+			if (is_sought && memcmp(identity, run->entry.identity, sizeof(identity)) == 0 &&
+			    move_run(set, i, file->d_name) == -1)
+				return -1;
+		}
+	}
+	return errno == 0 ? 0 : -1;
+}
+
+static int
+read_directory(struct journal_set *set, int data_fd, const struct journal_owner *reader, bool borrows)
 {
 	int fd = syscalls.open(data_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0), done = 0;
 	DIR *dir = fd == -1 ? NULL : fdopendir(fd);
@@ -259,13 +360,25 @@ journal_set_read(struct journal_set *set, int data_fd, const struct journal_owne
 		return fd == -1 ? -1 : file_close(fd, -1);
 	}
 	while (done == 0 && (errno = 0, file = readdir(dir)) != NULL)
-		if (is_wanted(file->d_name, reader) && add_file(set, data_fd, file->d_name) == -1)
+		if (add_if_wanted(set, data_fd, file->d_name, reader, borrows) == -1)
 			done = fail_reading(set, file->d_name);
-	if (done == 0 && errno != 0)
+	if (done == 0 && (errno != 0 || follow_renamed_logs(set, dir) == -1))
 		done = fail_reading(set, ".");
 	closedir(dir);
 	sort_runs(set, 0);
 	return done;
+}
+
+int
+journal_set_read(struct journal_set *set, int data_fd, const struct journal_owner *reader)
+{
+	return read_directory(set, data_fd, reader, false);
+}
+
+int
+journal_set_read_all(struct journal_set *set, int data_fd, const struct journal_owner *reader)
+{
+	return read_directory(set, data_fd, reader, true);
 }
 
 int
@@ -280,8 +393,10 @@ journal_set_free(struct journal_set *set)
 {
 	for (size_t i = 0; i < set->file_count; i++)
 		free(set->files[i].content);
-	for (size_t i = 0; i < set->run_count; i++)
+	for (size_t i = 0; i < set->run_count; i++) {
 		times_free(&set->runs[i].entry.times);
+		free(set->runs[i].new_name);
+	}
 	free(set->files);
 	free(set->runs);
 	*set = (struct journal_set){ 0 };

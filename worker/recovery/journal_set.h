@@ -8,6 +8,8 @@
 struct journal_file {
 	char name[JOURNAL_NAME_BYTES];
 	int64_t damage_position;	/* -1 = none. A bad last frame is a torn write, not damage */
+	bool is_shared;			/* the partitions had other workers then, so each worker reads this file */
+	bool is_borrowed;		/* another worker owns the file, and may be writing to it */
 	uint8_t *content;		/* the names and records of its runs */
 };
 
@@ -15,6 +17,8 @@ struct journal_file {
 struct journal_run {
 	struct journal_entry entry;	/* the run owns its times */
 	size_t file;			/* index in `files` */
+	char *new_name;			/* entry.name if the log's directory was renamed, else NULL */
+	bool is_stray;			/* no directory has the run's identity */
 	struct bytes_reader marks;	/* only until the entry is joined */
 };
 
@@ -30,11 +34,15 @@ struct journal_set {
 
 /*
  * Reads the journals of a data directory. With a `reader`, leaves out those of other workers with its broker id: they hold none
- * of its partitions. A journal that a worker writes meanwhile may look damaged. Returns 0, or -1 with set->error.
+ * of its partitions. A journal that a worker writes meanwhile may look damaged. Each run gets the name of the directory that now has
+ * its identity. Returns 0, or -1 with set->error.
  */
 int journal_set_read(struct journal_set *set, int data_fd, const struct journal_owner *reader);
 
-/* The same for one file. */
+/* The same, but borrows what it can read of the other workers' journals. A renamed log may have come from one of those workers. */
+int journal_set_read_all(struct journal_set *set, int data_fd, const struct journal_owner *reader);
+
+/* Reads one file, and keeps the names of its runs. */
 int journal_set_read_file(struct journal_set *set, int data_fd, const char *name);
 
 void journal_set_free(struct journal_set *set);

@@ -7,12 +7,17 @@
 #ifndef WORKER_REPLAY_H
 #define WORKER_REPLAY_H
 
+#include "common/topics.h"
 #include "worker/recovery/journal_set.h"
+
+/* Takes the path of the data directory. */
+#define REPLAY_DROP_COMMAND "logbroker repair --drop-journal --apply '%s'"
 
 enum replay_verdict {
 	REPLAY_ERROR = -1,	/* see errno */
 	REPLAY_OBSOLETE,
-	REPLAY_FOREIGN,		/* the log was removed or replaced, or has continued without these records */
+	REPLAY_FOREIGN,		/* the log was replaced, or has continued without these records */
+	REPLAY_NO_LOG,		/* its directory is missing or empty, and may come back */
 	REPLAY_NO_SEGMENT,	/* the active segment is missing */
 	REPLAY_GAP,		/* the segment's valid records end before the run: flushed records are lost */
 	REPLAY_PRESENT,		/* the segment has the records, perhaps unflushed */
@@ -25,13 +30,20 @@ struct replay_options {
 	bool *flush_failed;		/* set to true if a flush caused REPLAY_ERROR; may be NULL */
 };
 
+/* The worker that logs why a journal stays. */
+struct replay_reporter {
+	const char *data_dir;
+	const struct topics *topics;
+	int32_t worker;
+};
+
 /* Compares a run with its log. Changes nothing. */
 enum replay_verdict replay_judge(int data_fd, const struct journal_entry *run);
 
 /* Like replay_judge, but writes and flushes the records before it returns REPLAY_NEEDED. Only for the owner of the log. */
 enum replay_verdict replay_apply(int data_fd, const struct journal_entry *run, const struct replay_options *options);
 
-/* Removes the files that no log needs; a damaged one gets the suffix ".damaged" instead. `report`: logs why a file stays. */
-void replay_sweep(int data_fd, const struct journal_set *set, bool report);
+/* Removes the files that no log needs; a damaged one gets the suffix ".damaged" instead. `reporter` may be NULL. */
+void replay_sweep(int data_fd, const struct journal_set *set, const struct replay_reporter *reporter);
 
 #endif

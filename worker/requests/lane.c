@@ -82,6 +82,13 @@ lane_create_all(struct worker *worker)
 
 /* A log that has failed, or could not be opened, is not spoken of: the next start has to look at it. */
 void
+lane_sweep_journals(const struct worker *worker)
+{
+	replay_sweep(worker->data_fd, &worker->inherited,
+	    &(struct replay_reporter){ .data_dir = worker->data_dir, .topics = &worker->topics, .worker = worker->number });
+}
+
+void
 lane_leave_all(struct worker *worker)
 {
 	struct stop_entry *entries = calloc((size_t)worker->lane_count + 1, sizeof(*entries));
@@ -100,7 +107,7 @@ lane_leave_all(struct worker *worker)
 	free(entries);
 	journal_set_free(&worker->inherited);
 	if (journal_set_read(&worker->inherited, worker->data_fd, &worker->journaling.owner) == 0)
-		replay_sweep(worker->data_fd, &worker->inherited, true);
+		lane_sweep_journals(worker);
 }
 
 size_t

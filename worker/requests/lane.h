@@ -186,6 +186,9 @@ void lane_free_all(struct worker *worker);
 /* Leaves word for the next start of how the logs end. All of them are forced, and no job is under way. */
 void lane_leave_all(struct worker *worker);
 
+/* Removes the inherited journals that no log needs, and logs why the others stay. Waits for the disk. */
+void lane_sweep_journals(const struct worker *worker);
+
 /*
  * Releases all logs for a replacement. No job may be running. Returns the number of items in `ends`, which needs room for
  * lane_count_ends. It omits a log that has failed or could not be opened, so the replacement recovers that one.

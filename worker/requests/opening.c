@@ -7,7 +7,6 @@
 
 #include "common/room.h"
 #include "worker/recovery/open.h"
-#include "worker/recovery/replay.h"
 #include "worker/requests/fetch.h"
 #include "worker/requests/retain.h"
 #include "worker/requests/shortage.h"
@@ -209,13 +208,25 @@ await_space(const struct opening *o)
 
 /* ---- Journals of earlier workers ---- */
 
+static bool
+has_unopened_lane(const struct worker *worker)
+{
+	for (int32_t i = 0; i < worker->lane_count; i++)
+		if (atomic_load_explicit(&worker->lanes[i].slot->opened, memory_order_acquire) == 0)
+			return true;
+	return false;
+}
+
 static void
 read_journals(struct worker *worker)
 {
 	const struct journal_set *set = &worker->inherited;
 
 	worker->inherited_ns = worker->now_ns;
-	journal_set_read(&worker->inherited, worker->data_fd, &worker->journaling.owner);
+	if (has_unopened_lane(worker))
+		journal_set_read_all(&worker->inherited, worker->data_fd, &worker->journaling.owner);
+	else
+		journal_set_read(&worker->inherited, worker->data_fd, &worker->journaling.owner);
 	for (size_t i = 0; i < set->file_count; i++) {
 		if (set->files[i].damage_position == -1)
 			continue;
@@ -239,7 +250,7 @@ static void
 sweep_journals(struct worker *worker)
 {
 	worker_begin_disk_call(worker);
-	replay_sweep(worker->data_fd, &worker->inherited, false);
+	lane_sweep_journals(worker);
 	worker_end_disk_call(worker);
 	if (were_all_open(worker))
 		journal_set_free(&worker->inherited);
@@ -352,6 +363,7 @@ known_of(const struct lane *lane)
 	struct partition_known known = { .published_end = -1, .stopped = stop_marker_find(&lane->worker->left, lane->name) };
 	int64_t high_watermark;
 
+	known.data_dir = lane->worker->data_dir;
 	known.failed = atomic_load_explicit(&lane->slot->state, memory_order_acquire) == BOARD_FAILED;
 	known.from_disk = true;
 	if (atomic_load_explicit(&lane->slot->opened, memory_order_acquire) == 0)
@@ -406,7 +418,6 @@ begin(struct lane *lane, struct openings *all)
 		.retention_age_ms = settings->retention_age_ms,
 	};
 	o->known = known_of(lane);
-	o->known.data_dir = lane->worker->data_dir;
 	if (lane_needs_journal(lane))
 		o->own_journal = lane->journal.file->journal.name;
 	else if (!lane->was_open)

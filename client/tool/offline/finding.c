@@ -303,7 +303,8 @@ static const struct {
 	[FINDING_JOURNALED] = { "journaled", FINDING_NOTE, say_journaled, "start the broker, or run logbroker repair --apply", NULL },
 	[FINDING_REPLAYED] = { "replayed", FINDING_NOTE, say_journaled, "", NULL },
 	[FINDING_STRANDED] = { "journaled", FINDING_NOTE, say_journaled,
-	    "that needs the records before them; without those, logbroker repair --apply saves them in a .cut file", NULL },
+	    "that needs the records before them; without those, logbroker repair --apply saves them in a .cut file. "
+	    "If this is a copy of a running broker, run logbroker repair --drop-journal --apply on its data directory instead", NULL },
 	[FINDING_SAVED] = { "journaled", FINDING_NOTE, say_journaled,
 	    "the log lacks these acknowledged records; read them with logbroker dump before you delete that file", NULL },
 };

@@ -2,13 +2,17 @@
 #include "client/tool/offline/journaled.h"
 
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 
+#include "client/shared/tool.h"
+#include "common/lockfile.h"
 #include "worker/recovery/cut.h"
 #include "worker/recovery/replay.h"
 #include "worker/storage/segment.h"
+#include "worker/storage/syscalls.h"
 
 /* All logs of a data directory share its journals. A broker writes only to journals that it has created. */
 struct cache {
@@ -140,4 +144,93 @@ journaled_restore(struct journaled *journaled, const struct offline_log *log)
 {
 	*journaled = (struct journaled){ 0 };
 	search_data_dirs(journaled, log, true);
+}
+
+/* ---- repair --drop-journal ---- */
+
+/* Another broker may use the directory through a link, so this locks it. */
+static enum replay_verdict
+lock_and_restore(int data_fd, const struct journal_entry *run)
+{
+	int dir_fd = openat(data_fd, run->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (dir_fd == -1)
+		return errno == ENOENT ? REPLAY_NO_LOG : REPLAY_ERROR;
+	if (lockfile_lock(dir_fd) == -1 && errno == EWOULDBLOCK) {
+		errno = EBUSY;
+		return file_close(dir_fd, REPLAY_ERROR);
+	}
+	return file_close(dir_fd, restore_run(data_fd, dir_fd, run));
+}
+
+/* Returns why the run's records are given up, or NULL if its log has them. */
+static const char *
+explain_drop(const struct journal_run *run, enum replay_verdict verdict)
+{
+	if (verdict == REPLAY_GAP || verdict == REPLAY_NO_SEGMENT)
+		return "the log ends before them; a .cut file keeps them for logbroker dump";
+	if (verdict == REPLAY_NO_LOG)
+		return "the directory is missing or empty";
+	if (verdict == REPLAY_FOREIGN || (verdict == REPLAY_OBSOLETE && run->is_stray))
+		return "they do not continue this log";
+	return NULL;
+}
+
+static int
+drop_runs(const struct offline_log *data, const struct journal_set *set, bool apply)
+{
+	int result = TOOL_DONE;
+
+	for (size_t i = 0; i < set->run_count; i++) {
+		const struct journal_entry *run = &set->runs[i].entry;
+		enum replay_verdict verdict = apply ? lock_and_restore(data->dir_fd, run) : replay_judge(data->dir_fd, run);
+		const char *journal = set->files[set->runs[i].file].name, *why = explain_drop(&set->runs[i], verdict);
+
+		if (verdict == REPLAY_ERROR) {
+			tool_say("%s/%s: cannot replay %s: %s; the journals stay. Check free space, the disk and the permissions",
+			    data->path, run->name, journal, tool_explain(errno));
+			return TOOL_INTERNAL;
+		}
+		if (why == NULL)
+			continue;
+		tool_say("%s/%s: %s offsets %" PRId64 " to %" PRId64 " of %s: %s", data->path, run->name,
+		    apply ? "giving up" : "--apply would give up", run->offset, run->end_offset - 1, journal, why);
+		result = TOOL_CORRUPTION;
+	}
+	return result;
+}
+
+static int
+remove_files(const struct offline_log *data, const struct journal_set *set, bool apply)
+{
+	for (size_t i = 0; i < set->file_count; i++) {
+		const struct journal_file *file = &set->files[i];
+
+		if (apply && (syscalls.unlink(data->dir_fd, file->name) == -1 || syscalls.fsync(data->dir_fd) == -1)) {
+			tool_say("%s/%s: cannot remove it: %s; check the disk and the permissions", data->path, file->name,
+			    tool_explain(errno));
+			return -1;
+		}
+		tool_say("%s/%s: %s this journal%s", data->path, file->name, apply ? "removed" : "--apply would remove",
+		    file->damage_position == -1 ? "" : "; it is damaged, so a log may lack its last records");
+	}
+	return 0;
+}
+
+int
+journaled_drop(const struct offline_log *data, bool apply)
+{
+	struct journal_set set;
+	int result;
+
+	if (journal_set_read(&set, data->dir_fd, NULL) == -1) {
+		tool_say("%s/%s: cannot be read: %s", data->path, set.unread,
+		    set.error == ENOTSUP ? "it is from a later version; run that version" : tool_explain(set.error));
+		return TOOL_INTERNAL;
+	}
+	result = drop_runs(data, &set, apply);
+	if (result != TOOL_INTERNAL && remove_files(data, &set, apply) == -1)
+		result = TOOL_INTERNAL;
+	journal_set_free(&set);
+	return result;
 }

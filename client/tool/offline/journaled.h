@@ -25,4 +25,10 @@ void journaled_find(struct journaled *journaled, const struct offline_log *log);
 /* Durably copies the records into the segment, or into a .cut file if they cannot be restored. The caller holds the lock. */
 void journaled_restore(struct journaled *journaled, const struct offline_log *log);
 
+/*
+ * Restores the records of all logs in the data directory `data`, names those that fit no log, and removes the journals. Without
+ * `apply`, only says so. The caller holds the lock. Returns TOOL_DONE, TOOL_CORRUPTION if records are given up, or TOOL_INTERNAL.
+ */
+int journaled_drop(const struct offline_log *data, bool apply);
+
 #endif

@@ -283,6 +283,21 @@ offline_open_log(const struct offline *offline, size_t at, struct offline_log *l
 	return TOOL_DONE;
 }
 
+int
+offline_open_data_dir(const struct offline *offline, struct offline_log *data)
+{
+	*data = (struct offline_log){ .dir_fd = -1, .lock_fds = { -1, -1 } };
+	if (offline->kind != OFFLINE_DATA_DIR)
+		return cannot_use(offline->path, "not a data directory; the journals belong to all its partitions");
+	data->dir_fd = open(offline->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (data->dir_fd == -1)
+		return cannot_use(offline->path, tool_explain(errno));
+	memcpy(data->path, offline->path, sizeof(data->path));
+	memcpy(data->data_dirs[0], offline->path, sizeof(data->path));
+	data->in_backup = faccessat(data->dir_fd, "backup.list", F_OK, 0) == 0;
+	return TOOL_DONE;
+}
+
 void
 offline_close_log(struct offline_log *log)
 {

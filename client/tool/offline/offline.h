@@ -44,6 +44,8 @@ size_t offline_logs(const struct offline *offline);
 
 /* Opens the directory of the `at`-th partition, or the one that the segment is in. Returns as offline_open. */
 int offline_open_log(const struct offline *offline, size_t at, struct offline_log *log);
+/* The same for the data directory itself, so that it can be locked. Refuses any other path. */
+int offline_open_data_dir(const struct offline *offline, struct offline_log *data);
 void offline_close_log(struct offline_log *log);
 
 /* Is a broker (or a repair) at work on the log, now? `log` is a struct offline_log. True also when nobody can say. */

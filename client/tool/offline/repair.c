@@ -263,8 +263,38 @@ repair_log(struct report *report, const struct options *options, const struct of
 	finish_log(report, options, log, &e);
 }
 
+static int
+drop_journals(const struct options *options, const char *path)
+{
+	struct offline offline;
+	struct offline_log data;
+	int result = offline_open(&offline, path);
+
+	if (result == TOOL_DONE) {
+		result = offline_open_data_dir(&offline, &data);
+		if (result == TOOL_DONE)
+			result = claim_log(options, &data);
+		if (result == TOOL_DONE)
+			result = journaled_drop(&data, options->apply);
+		offline_close_log(&data);
+	}
+	offline_free(&offline);
+	return result;
+}
+
+/* Repairs no log while a journal could not be dropped, because its records would become a gap. */
 int
 verb_repair(const struct options *options)
 {
-	return report_logs(options, repair_log);
+	bool gave_up = false;
+	int result;
+
+	for (int32_t i = 0; options->drop_journal && i < options->operand_count; i++) {
+		result = drop_journals(options, options->operands[i]);
+		if (result != TOOL_DONE && result != TOOL_CORRUPTION)
+			return result;
+		gave_up |= result == TOOL_CORRUPTION;
+	}
+	result = report_logs(options, repair_log);
+	return result == TOOL_DONE && gave_up ? TOOL_CORRUPTION : result;
 }
