@@ -129,7 +129,9 @@ post_widely() {
 	throttled post_for_long
 }
 
+# With more connections, a descriptor limit below that of the shipped unit would spread the topic.
 compare_wide() {
+	local connections=1000
 	alternate_durably 'raw redis-events 64 1000 0' 'broker: with_topics 1 1000 post_widely'
 	show_rates "POST of 200 B x 1, 64 clients, to a random partition of 1,000, $long_seconds s" '>=1.2x'
 }
@@ -195,14 +197,14 @@ row_durable_quiet() {
 	show_builds broker_near 'p99, same worker' broker_far '<=2x'
 }
 
-# trickle RATE: the count begins after the records that made the journals have left them.
+# trickle RATE: the count begins after the records that made the journals are wiped from them.
 trickle() {
 	local before
 	make_journals post_events 1 2000
 	slow_down
 	ms=3600000 post_events 64 "$1" >load.log 2>&1 &
 	load=$!
-	sleep 12
+	sleep 33
 	before=$(read_metrics)
 	count_disk sleep "$day_seconds" >../counts
 	awk -v events=$(($(read_metrics | cut -d ' ' -f 1) - ${before%% *})) -v nominal=$(($1 * day_seconds)) \

@@ -16,7 +16,7 @@
 #define MIB INT64_C(1048576)
 #define V2(root) "20 1 8:1 / / rw - ext4 /dev/sda1 rw\n30 20 0:26 " root " v2 rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
 #define V1(root) "31 20 0:27 " root " mem rw - cgroup cgroup rw,memory\n32 20 0:28 " root " cpu rw - cgroup cgroup rw,cpu,cpuacct\n"
-#define TOPICS "[topics]\nt = 65\n"	/* too large for one worker */
+#define TOPICS "[topics]\nt = 65\n[log]\nvisibility = written\n"	/* too large for one worker */
 #define GATEWAY "[gateway]\nlisten = 127.0.0.1:0\n"
 
 static char directory[] = "/tmp/test_cgroup.XXXXXX";
@@ -248,7 +248,8 @@ static const struct {
 	{ 8, 65536, FOUR_TOPICS, 1, 8, "0000", "1 started: each topic lives in one worker; 8 allowed" },
 	{ 8, 65536, LARGE_TOPICS, 1, 8, "0000000000000000", "" },
 	{ 8, 65536, LARGE_TOPICS "e = 1\nf = 1\n", 2, 8, "000000000000000011", "" },
-	{ 3, 65536, "[topics]\na = 1\nb = 1\nt = 65\n", 3, 3, "00-", "" },
+	{ 3, 65536, "[topics]\na = 1\nb = 1\nt = 1023\n", 2, 3, "010", "" },
+	{ 3, 65536, "[topics]\na = 1\nb = 1\nt = 1025\n", 3, 3, "00-", "" },
 	/* They do not join a written topic, whether that is placed before or after them. */
 	{ 8, 65536, FOUR_TOPICS "[topic clicks]\nvisibility = written\n", 2, 8, "0111", "" },
 	{ 8, 65536, FOUR_TOPICS "[topic orders]\nvisibility = written\n", 2, 8, "0010", "" },
@@ -358,7 +359,7 @@ static const struct {
 START_TEST(the_workers_share_the_threads_that_the_limits_allow)
 {
 	struct settings settings;
-	char text[64];
+	char text[128];
 
 	set_limits(threads[_i].memory_mib, 0);
 	write_file("v2/pids.max", threads[_i].pids_max);

@@ -673,7 +673,7 @@ START_TEST(defaults)
 	    "/run/logbroker/control.sock" : "/var/lib/logbroker/control.sock");
 	ck_assert_int_eq(sched_getaffinity(0, sizeof(set), &set), 0);
 	ck_assert_int_eq(s.workers_asked, CPU_COUNT(&set) < 8 ? CPU_COUNT(&set) : 8);
-	ck_assert_int_eq(s.workers, s.workers_asked);
+	ck_assert_int_eq(s.workers_allowed, s.workers_asked);
 	ck_assert_int_eq(s.max_connections, 10000);
 	ck_assert_int_eq(s.max_frame_bytes, 8 << 20);
 	ck_assert_int_eq(s.buffer_bytes, 256 << 20);
