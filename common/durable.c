@@ -23,9 +23,10 @@ is_on_ext4(int fd, struct statfs *fs)
 }
 
 /*
- * If a commit of ext4's journal fails, as on a full thin volume, only the threads that already wait for it get an error. A later
- * flush finds the transaction ended, and returns 0. ext4 notices the abort when the next change begins. The removal of an absent
- * attribute begins a change, and writes nothing. Its other errors, such as EACCES for another user's file, say nothing of the disk.
+ * If a commit of ext4's journal fails, as on a full thin volume, Linux 6.1 gives an error only to the threads that already wait for
+ * it. A later flush finds the transaction ended, and returns 0; in Linux 7.3 it fails. ext4 notices the abort when the next change
+ * begins. The removal of an absent attribute begins a change, and writes nothing. Its other errors, such as EACCES for another
+ * user's file, say nothing of the disk.
  *
  * A read-only mount refuses each removal. But older kernels also show an abort as a read-only mount, and then fail a new flush.
  */

@@ -55,7 +55,9 @@ test_helpers += \
 %C%_badsync_so_LDADD =
 test_helpers += %D%/aborted.so
 %C%_aborted_so_SOURCES = %D%/aborted_preload.c
-%C%_aborted_so_CFLAGS = $(AM_CFLAGS) -fPIC
+# The commands that wait for the broker load it too, and they have no sanitizer's runtime.
+%D%/aborted_preload.o: %D%/aborted_preload.c
+	$(AM_V_CC)$(COMPILE) -fPIC -fno-sanitize=all -c -o $@ $(srcdir)/%D%/aborted_preload.c
 %C%_aborted_so_LDFLAGS = -Wc,-shared
 %C%_aborted_so_LDADD =
 test_helpers += %D%/resolver.so
