@@ -34,6 +34,9 @@ EXTRA_DIST += %D%/alerts/programs/consumer.mjs %D%/alerts/programs/consumer.py
 # The libraries in web servers and outside the checkout; ./runtests sites installs runs them.
 EXTRA_DIST += %D%/sites %D%/installs
 
+# Power cuts on real file systems; ./runtests cuts runs them.
+EXTRA_DIST += %D%/cuts
+
 # The gateway's real clients; ./runtests clients shippers runs them.
 EXTRA_DIST += %D%/clients %D%/shippers
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Backs up a broker whose btrfs fills. After a snapshot, even an overwrite of the manifest needs a free block.
-# It needs root and a loop device.
+# Also measures what a small append writes there. It needs root and a loop device.
 #
 #   LOGBROKER_BUILD=DIR tests/btrfs/run.sh
 #
@@ -20,8 +20,9 @@ fi
 # shellcheck source=tests/kit/skip.sh
 . "$here/../kit/skip.sh"
 
+# mount_disk SIZE
 mount_disk() {
-	truncate -s 256M image
+	truncate -s "$1" image
 	mkfs.btrfs -q image >/dev/null
 	mkdir disk
 	mount -o loop image disk
@@ -63,7 +64,7 @@ keep_running() {
 
 # a_backup_goes_on_after_a_full_disk STEP: the step frees space.
 a_backup_goes_on_after_a_full_disk() {
-	mount_disk
+	mount_disk 256M
 	start_broker
 	seq 30000 | logbroker produce --ack forced t
 	logbroker backup backup >backup.err 2>&1
@@ -89,12 +90,55 @@ a_backup_goes_on_after_a_full_disk() {
 	stop_broker
 }
 
+has_journal() {
+	logbroker bench produce -a forced -n 400 --batch-records 1 --in-flight 8 t >bench.err 2>&1
+	compgen -G 'data/*.journal' >/dev/null
+}
+
+start_with_journal() {
+	mount_disk 4G
+	topics='t = 8' LOGBROKER_TEST_WORKERS=1 start_broker
+	await has_journal
+}
+
+the_journal_is_not_copied_on_write() {
+	local journal
+	start_with_journal
+	for journal in data/*.journal; do
+		lsattr -l "$journal" | grep -q No_COW
+	done
+	stop_broker
+}
+
+count_written_kib() {
+	awk '{ print int($7 / 2) }' "/sys/block/$(basename "$(findmnt -no SOURCE disk)")/stat"
+}
+
+# Each append waits for the previous one, so each has a flush of its own.
+a_small_append_writes_little() {
+	local appends=500 before kib
+	start_with_journal
+	sync -f disk
+	before=$(count_written_kib)
+	logbroker bench produce -a forced -n $appends --batch-records 1 --in-flight 1 -p 0 t >bench.err 2>&1
+	kib=$((($(count_written_kib) - before) / appends))
+	echo "| btrfs: $kib KiB for each append"
+	[ $kib -le 100 ]
+	stop_broker
+}
+
+check_on_btrfs() {
+	if [ $$ -eq 1 ] && { grep -qw btrfs /proc/filesystems || modprobe -q btrfs; }; then
+		check "$@"
+	else
+		skip 'needs root, loop devices and a kernel with btrfs' "$*"
+	fi
+}
+
 topics=$'t = 1\n[topic t]\nsegment_bytes = 64KiB'
 for step in restart crash keep_running; do
-	if [ $$ -eq 1 ] && { grep -qw btrfs /proc/filesystems || modprobe -q btrfs; }; then
-		check a_backup_goes_on_after_a_full_disk $step
-	else
-		skip 'needs root, loop devices and a kernel with btrfs' $step
-	fi
+	check_on_btrfs a_backup_goes_on_after_a_full_disk $step
 done
+check_on_btrfs the_journal_is_not_copied_on_write
+check_on_btrfs a_small_append_writes_little
 finish

@@ -559,7 +559,15 @@ part_slowdisk() {
 }
 
 part_btrfs() {
-	build_gcc && run btrfs tests/btrfs/run.sh
+	build_gcc || return
+	run btrfs tests/btrfs/run.sh
+	grep '^| ' "$logs/btrfs.log"
+}
+
+part_cuts() {
+	build_gcc || return
+	run cuts tests/cuts/run.py
+	grep '^| ' "$logs/cuts.log"
 }
 
 part_sftp() {
