@@ -8,6 +8,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <signal.h>
@@ -449,13 +450,25 @@ START_TEST(B06_bug_C11_held_where_retention_passes)
 }
 END_TEST
 
+/* Leaves out the journals, which keep their size whatever retention removes. */
 static double
 used_bytes(const char *path)
 {
+	char pattern[BROKER_PATH_BYTES + 16];
+	glob_t journals = { 0 };
 	struct statvfs at;
+	struct stat st;
+	double bytes;
 
 	ck_assert_int_eq(statvfs(path, &at), 0);
-	return (double)(at.f_blocks - at.f_bfree) * (double)at.f_frsize;
+	bytes = (double)(at.f_blocks - at.f_bfree) * (double)at.f_frsize;
+	snprintf(pattern, sizeof pattern, "%s/*.journal", path);
+	glob(pattern, 0, NULL, &journals);
+	for (size_t i = 0; i < journals.gl_pathc; i++)
+		if (stat(journals.gl_pathv[i], &st) == 0)
+			bytes -= (double)st.st_blocks * 512;
+	globfree(&journals);
+	return bytes;
 }
 
 struct room {
