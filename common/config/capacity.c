@@ -16,7 +16,10 @@
 
 enum {
 	MIB = 1024 * 1024,
-	JOURNAL_BYTES = 8 * MIB,	/* the most that each of a worker's two journal files takes */
+	/* Each of a worker's two journal files has JOURNAL_BYTES. With many partitions, it can grow up to JOURNAL_MAX_BYTES. */
+	JOURNAL_BYTES = 8 * MIB,
+	JOURNAL_MAX_BYTES = 64 * MIB,
+	JOURNAL_PARTITION_BYTES = 256 * 1024,
 	MARK_BYTES = 16,		/* the size of an index entry */
 	PROPOSAL_MIN_BYTES = 64 * 1024,
 	/* A proposed limit leaves 1/8 of the room free, for new batches and for segments that await removal. */
@@ -99,7 +102,9 @@ measure_files(const char *path)
 static double
 sum_limits(const struct disk *disk, int64_t cap, bool auto_segments)
 {
-	double sum = 0, active = 0, journals = (double)disk->settings->workers * JOURNAL_BYTES;
+	double workers = disk->settings->workers, partitions = (double)(disk->end - disk->places) + (double)disk->others;
+	double journals = MIN(MAX(partitions * JOURNAL_PARTITION_BYTES, workers * JOURNAL_BYTES), workers * JOURNAL_MAX_BYTES);
+	double sum = 0, active = 0;
 
 	for (const struct place *place = disk->places; place < disk->end; place++) {
 		const struct log_settings *own = &place->topic->log;
