@@ -111,7 +111,7 @@ groups:
           severity: warning
         annotations:
           summary: The 99th percentile of fsync on {{ $labels.instance }} is {{ $value | humanizeDuration }}
-          description: Producers with ack FORCED wait for it. Check the load and the health of the disk.
+          description: Producers wait for it. Check the load and the health of the disk.
 
       - alert: LogbrokerStorageErrors
         expr: increase(logbroker_storage_errors_total[15m]) > 0

@@ -62,7 +62,7 @@ def through_tls(name: str, role: Writer | Follower, command: str, results: dict[
 ROWS = [
     Row("stock", Display(TOOL, "--expect"), Counter(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES | ENDS, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
-        topic="stock", ini="[log]\nvisibility = durable", needs=("jq",)),
+        topic="stock", needs=("jq",)),
     Row("batches", Session(TOOL, "--exec 'gzip"), OneShot(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         edits=JOB_HERE, command="sh example; status=$?; zcat all.gz; exit $status"),
@@ -106,7 +106,7 @@ EXEMPT = {
     Display("logbroker-operations.7", "mv new kept"): "tests/blackbox/salvage.sh runs it, with typos and a failed export",
     Display("logbroker-operations.7", "ls $work/kept"): "tests/blackbox/salvage.sh runs it, with typos and a failed export",
     Session("logbroker-backup.7", "logbroker dump"): "tests/vm/backup.sh runs it, and the row salvage has the mishaps",
-    Display("logbroker-performance.7", "GB a day"): "a table of figures",
+    Display("logbroker-performance.7", "linger  writes/s"): "a table of figures",
     Session(TOOL, "| cmp - access.log"): "a comparison, which fails if a record is missing",
     Session(TOOL, "tail -n 100"): "shows an option to a person at a terminal",
     Display(TOOL, "delaycompress"): "settings, which tests/blackbox/rotation.sh gives to logrotate",
