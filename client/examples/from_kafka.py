@@ -21,7 +21,6 @@ import itertools
 import json
 import os
 import sys
-import time
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import closing
@@ -510,8 +509,6 @@ class Copy:
             if entry is None or record.data != entry[1]:
                 raise self.explain_foreign_record(partition, record.offset)
             stored += 1
-        if stored == 0:
-            time.sleep(0.1)  # With visibility = durable, they appear after their flush.
         return stored
 
     def close(self) -> None:

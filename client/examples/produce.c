@@ -163,7 +163,7 @@ main(int argc, char **argv)
 		signal(SIGINT, exit_by_signal);
 		signal(SIGTERM, exit_by_signal);
 	}
-	options.ack = LB_ACK_FORCED;	/* acknowledged means: survives a power cut */
+	options.ack = LB_ACK_FORCED;	/* wait for the disk, whatever the topic's visibility */
 	if (lb_producer_open(&sending.producer, argv[1], &options, &error) != LB_OK ||
 	    lb_topic_open(&sending.topic, sending.producer, argv[2], &error) != LB_OK) {
 		fprintf(stderr, "%s\n", error.text);

@@ -267,7 +267,7 @@ func (p *Producer) store(ctx context.Context, b *batch) error {
 	p.open = nil
 	p.mutex.Unlock()
 	close(b.taken)
-	for partition, body := range b.bodies { // add &ack=forced to survive a power cut
+	for partition, body := range b.bodies {
 		if _, _, err := p.topic.request(ctx, "POST", fmt.Sprintf("/%d?framing=len32", partition), body); err != nil {
 			return fmt.Errorf("%w; the first %d records are stored, and later ones may be", err, p.stored)
 		}

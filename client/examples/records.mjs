@@ -176,7 +176,7 @@ export class Producer {
 		this.#previous = this.#stored;
 		this.#stored = this.#stored.then(() => lingered).then(async () => {
 			if (this.#open === batch) this.#open = undefined;
-			for (const [partition, records] of Object.entries(batch.bodies)) // add &ack=forced to survive a power cut
+			for (const [partition, records] of Object.entries(batch.bodies))
 				await this.topic.request("POST", `/${partition}?framing=len32`,
 					Buffer.concat(records)).catch((error) => {
 					const outcome = `the first ${this.#acknowledged} records are stored, and later ones may be`;

@@ -187,7 +187,7 @@ class Producer:
                     self._changed.wait_for(lambda: self._hurry or self._ended, LINGER_SECONDS)
                     batches, self._batches, self._bytes, self._hurry, taken = self._batches, {}, 0, False, self._accepted
                     self._changed.notify_all()
-                for partition, batch in batches.items():  # add &ack=forced to survive a power cut
+                for partition, batch in batches.items():
                     self._topic.request("POST", f"/{partition}?framing=len32", b"".join(batch))
                 with self._changed:
                     self._acknowledged = taken

@@ -1,7 +1,6 @@
 """Moves the rows of an outbox table in PostgreSQL into a topic. Each committed row becomes exactly one record.
 
-Copy this program and adapt it. It needs psycopg 3.1.2 or later, the library logbroker, and a topic with visibility = durable.
-See logbroker-postgres(7).
+Copy this program and adapt it. It needs psycopg 3.1.2 or later, and the library logbroker. See logbroker-postgres(7).
 
 For each partition, the database keeps the offset at which the relay expects the log to end. An append succeeds only
 at that offset, and one statement then moves the offset and deletes the rows. So a row that was sent and not deleted is

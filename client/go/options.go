@@ -22,9 +22,9 @@ var notInName = regexp.MustCompile(`[^A-Za-z0-9._-]`)
 type Ack string
 
 const (
-	// Written is the default. The record survives a crash of the broker, but perhaps not a power cut.
+	// Written is the default. It waits until the record is on the disk, unless the topic has visibility = written.
 	Written Ack = "written"
-	// Forced waits until the record is on the disk.
+	// Forced waits until the record is on the disk, in any topic.
 	Forced Ack = "forced"
 )
 

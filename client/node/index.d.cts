@@ -13,7 +13,7 @@ declare global {
 /** A record or a key. Text is stored as UTF-8. A record has at least 1 byte, and a key at most 1,024. */
 export type Data = string | Uint8Array;
 
-/** A record that is "written" survives a crash of the broker. One that is "forced" also survives a power cut. */
+/** Both wait until the record is on the disk. In a topic with `visibility = written`, only "forced" does. */
 export type Ack = "written" | "forced";
 
 /** Gets one line of text. If it throws or rejects, the line goes to standard error. */

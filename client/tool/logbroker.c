@@ -18,7 +18,7 @@ static const struct verb verbs[] = {
 	    "  tail -n 0 -F app.log |\n"
 	    "    logbroker produce --retry --wait-for-space --timeout off --on-bad-record skip -p 0 app-log\n"
 	    "      (tail keeps no position: lines that are written while it is not running are never sent)\n"
-	    "  logbroker produce --key-delim : -a forced orders orders.txt\n"
+	    "  logbroker produce --key-delim : orders orders.txt\n"
 	    "  logbroker produce --expect 41 accounts/0 event.json\n"
 	    "  logbroker produce --framing none -k thumb images cat.jpg dog.jpg\n"
 	    "  logbroker consume -o jsonl events/0 | logbroker produce --framing jsonl -p 0 copy\n",
@@ -111,7 +111,7 @@ static const struct verb verbs[] = {
 	    VERB_RESTORE, 2, 2, verb_restore },
 	{ "bench", "MODE TOPIC", "measure produce, fetch or e2e (end to end); test records stay in TOPIC",
 	    "  logbroker bench produce scratch\n"
-	    "  logbroker bench produce -a forced --connections 64 --batch-records 1 --in-flight 1 scratch\n"
+	    "  logbroker bench produce --connections 64 --batch-records 1 --in-flight 1 scratch\n"
 	    "  logbroker bench fetch scratch\n"
 	    "  logbroker bench e2e --rate 10000 --duration 1min -o json scratch\n",
 	    VERB_BENCH, 2, 2, verb_bench },
