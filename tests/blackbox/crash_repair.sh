@@ -1,5 +1,5 @@
 #!/bin/bash
-# What a start does with the files of a crashed broker that were damaged, renamed, deleted or copied, and the commands that it names.
+# A start on the files of a crashed broker that were damaged, renamed, deleted or copied, and the commands that it prints.
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
 

@@ -34,8 +34,8 @@ struct journal_set {
 
 /*
  * Reads the journals of a data directory. With a `reader`, leaves out those of other workers with its broker id: they hold none
- * of its partitions. A journal that a worker writes meanwhile may look damaged. Each run gets the name of the directory that now has
- * its identity. Returns 0, or -1 with set->error.
+ * of its partitions. A journal that a worker writes meanwhile may look damaged. Each run gets the name of the directory that now
+ * has its identity. Returns 0, or -1 with set->error.
  */
 int journal_set_read(struct journal_set *set, int data_fd, const struct journal_owner *reader);
 
