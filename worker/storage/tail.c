@@ -35,7 +35,7 @@ partition_extend_tail(struct partition *p, const uint8_t *records, size_t bytes)
 	struct segment *active = p->active;
 	struct shadow *shadow = &active->shadow;
 
-	if (partition_unforced_bytes(p) > UNFORCED_MAX_BYTES)
+	if (active->bytes - p->durable_position > UNFORCED_MAX_BYTES)
 		p->keeps_tail = false;
 	if (holds_journaled(p)) {
 		if (!p->keeps_tail || shadow->end.offset != active->appended.offset)
@@ -52,7 +52,7 @@ partition_extend_tail(struct partition *p, const uint8_t *records, size_t bytes)
 bool
 partition_fits_journal(const struct partition *p)
 {
-	int64_t bytes = partition_unforced_bytes(p);
+	int64_t bytes = p->active->bytes - p->durable_position;
 
 	if (!p->may_journal || p->failed || p->uncut)
 		return false;
@@ -65,7 +65,7 @@ partition_fits_journal(const struct partition *p)
 bool
 partition_journal_begin(struct partition *p, struct journal_entry *entry)
 {
-	size_t bytes = (size_t)partition_unforced_bytes(p);
+	size_t bytes = (size_t)(p->active->bytes - p->durable_position);
 	struct times times = times_view_from(&p->active->index.times, p->durable_end);
 
 	if (!partition_fits_journal(p))
