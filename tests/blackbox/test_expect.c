@@ -76,6 +76,20 @@ START_TEST(batches_in_flight_count)
 }
 END_TEST
 
+START_TEST(a_refusal_needs_no_flush_with_visibility_written)
+{
+	int fd = session_open(&(struct broker_config){ .log = "visibility = written\nflush_interval = off\n", .in_memory = true });
+	struct wire_bytes frames = { 0 };
+
+	wire_put_produce(&frames, 0, "t", 0, WIRE_WRITTEN, records, 1);
+	wire_put_produce_at(&frames, 1, "t", 0, 0, WIRE_WRITTEN, records, 1);
+	session_send(fd, &frames);
+	ck_assert_int_eq(wire_expect(fd, 0), 0);
+	ck_assert_int_eq(wire_expect(fd, 1), WIRE_OFFSET_MISMATCH);
+	session_close(fd);
+}
+END_TEST
+
 START_TEST(faults_of_the_request_are_answered_before_the_comparison)
 {
 	int fd = open_broker();
@@ -225,6 +239,7 @@ main(void)
 
 	tcase_add_test(wire, a_batch_is_appended_at_its_offset_or_not_at_all);
 	tcase_add_test(wire, batches_in_flight_count);
+	tcase_add_test(wire, a_refusal_needs_no_flush_with_visibility_written);
 	tcase_add_test(wire, faults_of_the_request_are_answered_before_the_comparison);
 	tcase_add_test(wire, a_conditional_batch_fails_with_a_batch_before_it);
 	tcase_add_loop_test(wire, records_that_are_not_visible_yet_count, 0, 2);

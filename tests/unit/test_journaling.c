@@ -328,6 +328,20 @@ START_TEST(a_requested_wipe_is_immediate_or_reports_the_failed_log)
 }
 END_TEST
 
+/* An ordinary reset leaves the last frames in the file. */
+START_TEST(a_wipe_that_is_requested_during_a_reset_needs_another_reset)
+{
+	worker.now_ns += 10 * S;
+	end_turn();
+	while (files[0].state != JOURNALING_EMPTYING || !files[0].busy)
+		finish_jobs(NULL);
+	journaling_request_wipe(&worker);
+	run_all();
+	ck_assert_int_eq(journaling_check_wipe(&worker), 0);
+	ck_assert(!has_record_bytes(&files[0]));
+}
+END_TEST
+
 static const struct {
 	int32_t joins;
 	int64_t buffer_mib, file_mib;
@@ -381,6 +395,7 @@ main(void)
 	tcase_add_test(tests, an_idle_journal_is_wiped_within_a_minute);
 	tcase_add_test(tests, a_trickle_leaves_no_old_entries_behind);
 	tcase_add_loop_test(tests, a_requested_wipe_is_immediate_or_reports_the_failed_log, 0, 2);
+	tcase_add_test(tests, a_wipe_that_is_requested_during_a_reset_needs_another_reset);
 	tcase_add_loop_test(tests, a_full_file_grows_with_its_members_within_the_memory, 0, sizeof(sizes) / sizeof(*sizes));
 	tcase_add_loop_test(tests, idle_flushes_count_against_the_flushes_that_empty_a_file, 0, LANES);
 	return unit_run(suite);

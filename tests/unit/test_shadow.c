@@ -166,6 +166,22 @@ START_TEST(followers_that_come_and_go_displace_nothing)
 }
 END_TEST
 
+/* Row 0: the appends are copied for the journal. Row 1: for followers. */
+START_TEST(a_stream_without_flushes_does_not_fill_the_memory)
+{
+	const struct shadow *shadow = &kit.p->active->shadow;
+	const int limit = _i == 0 ? 2 * JOURNAL_RECORDS_MAX_BYTES : SHADOW_RECENT_BYTES;
+
+	ck_assert_int_eq(logkit_barrier(&kit), 0);
+	partition_keep_tail(kit.p, _i == 0);
+	partition_keep_recent(kit.p, _i == 1);
+	for (int i = 0; i < 3 * JOURNAL_RECORDS_MAX_BYTES / RECORD; i++)
+		logkit_append(&kit, 1, SIZE);
+	ck_assert_int_gt(shadow->end.position, shadow->begin.position);
+	ck_assert_int_le(shadow->end.position - shadow->begin.position, limit);
+}
+END_TEST
+
 START_TEST(answers_that_began_before_the_failure_stay_intact)
 {
 	struct slice announced = take_slice(0);
@@ -235,6 +251,7 @@ main(void)
 		tcase_add_test(tests, a_loss_that_no_flush_has_reported_reaches_no_reader);
 		tcase_add_test(tests, an_append_too_large_for_the_journal_displaces_nothing);
 		tcase_add_loop_test(tests, followers_that_come_and_go_displace_nothing, 0, 2);
+		tcase_add_loop_test(tests, a_stream_without_flushes_does_not_fill_the_memory, 0, 2);
 		tcase_add_test(tests, answers_that_began_before_the_failure_stay_intact);
 		tcase_add_loop_test(tests, the_next_worker_serves_records_that_it_cannot_restore, 0,
 		    sizeof(restarts) / sizeof(restarts[0]));
