@@ -5,8 +5,8 @@
  * damage like any other. Changes nothing; knows no offsets and no other files. Memory is bounded by twice the largest
  * possible record.
  */
-#ifndef CLIENT_WALK_H
-#define CLIENT_WALK_H
+#ifndef WORKER_WALK_H
+#define WORKER_WALK_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -13,7 +13,7 @@ enum {
 	ENTRY_AGE_S = 10,		/* emptying a file costs a flush for each member, so it should be rare */
 	IDLE_WIPE_S = 30,		/* longer than a file waits for its turn under load */
 	MEMBER_BYTES = 256 * 1024,	/* a full file grows until it has this much for each member */
-	BUFFER_SHARE = 4,		/* the members keep their entries in memory, so a file is at most this part of buffer_bytes */
+	BUFFER_SHARE = 4,		/* entries also stay in memory, so a file is at most this part of buffer_bytes */
 	IN_LOOP_NS = 500 * 1000,	/* the loop may wait for a flush that is expected to be shorter */
 	CLOSING_SHARE = 4,		/* the last quarter of a file is reserved for frames written while it is CLOSING */
 	CLOSING_FLUSHES = 1,		/* concurrent flushes; each delays the frames */
@@ -56,7 +56,8 @@ is_creation_due(const struct worker *worker, const struct journaling_file *file)
 static int64_t
 choose_size(const struct worker *worker, int32_t members)
 {
-	int64_t limit = MIN((int64_t)members * MEMBER_BYTES, MIN(worker->buffer_bytes / BUFFER_SHARE, JOURNAL_MAX_BYTES)), bytes = 0;
+	int64_t limit = MIN((int64_t)members * MEMBER_BYTES, MIN(worker->buffer_bytes / BUFFER_SHARE, JOURNAL_MAX_BYTES));
+	int64_t bytes = 0;
 
 	limit = MAX(limit, JOURNAL_USUAL_BYTES);
 	for (int32_t i = 0; i < worker->lane_count && bytes < limit; i++)
@@ -107,7 +108,7 @@ run_enlarge(struct job *job)
 	}
 }
 
-/* Not for a file whose job runs. */
+/* Returns true if the file may hold entries, even dropped ones. Do not call it while the file's job runs. */
 static bool
 has_copies(const struct journaling_file *file)
 {
@@ -386,7 +387,7 @@ change_files(struct worker *worker)
 		j->current = !j->current;
 }
 
-/* The file has no members left. */
+/* Resets, enlarges or removes a file that has no members left. */
 static void
 start_emptying_job(struct worker *worker, struct journaling_file *file)
 {

@@ -8,8 +8,8 @@
  * A lane writes to the current file, but stays with the file that has its unflushed records until its segment is flushed. So a
  * log depends on one file at most. CLOSING flushes these segments, while both files take frames.
  *
- * EMPTYING takes no frames. It flushes the remaining segments, then resets the file (OPEN) or removes it (ABSENT). It waits for
- * a failed log until that is reopened. A lane whose file takes no frames flushes its own segment (flush.h).
+ * EMPTYING takes no frames. It flushes the remaining segments, then resets or enlarges the file (OPEN), or removes it (ABSENT).
+ * It waits for a failed log until that is reopened. A lane whose file takes no frames flushes its own segment (flush.h).
  *
  * Entries are copies of records, which must not outlive retention for long. New frames overwrite most of them, and a reset wipes
  * those that the last frames have not reached. A file without new frames is reset once more, which wipes it all.
@@ -82,7 +82,7 @@ int64_t journaling_end_turn(struct worker *worker, int64_t now_ns);
 /* Makes the files due to be emptied and wiped. When one is done, the lanes with a trim are woken. */
 void journaling_request_wipe(struct worker *worker);
 
-/* Returns 0 if that is done, EINPROGRESS, or EIO if a failed log still needs its entries. */
+/* Returns 0 if no requested wipe is left, EINPROGRESS, or EIO if a failed log still needs its entries. */
 int journaling_check_wipe(const struct worker *worker);
 
 /* For a worker that leaves or stops. Returns true when the files are removed, or only failed logs need them. */

@@ -80,7 +80,6 @@ lane_create_all(struct worker *worker)
 	return 0;
 }
 
-/* A log that has failed, or could not be opened, is not spoken of: the next start has to look at it. */
 void
 lane_sweep_journals(const struct worker *worker)
 {
@@ -88,6 +87,7 @@ lane_sweep_journals(const struct worker *worker)
 	    &(struct replay_reporter){ .data_dir = worker->data_dir, .topics = &worker->topics, .worker = worker->number });
 }
 
+/* The marker omits a log that has failed or could not be opened, so the next start recovers that one. */
 void
 lane_leave_all(struct worker *worker)
 {
