@@ -54,6 +54,9 @@ explain_failure(const struct message_trimmed *answer, char *why)
 		[MESSAGE_TRIM_NOT_REMOVED] = {
 		    "cannot flush the new log start or remove the files, so a restart may bring records back",
 		    "check the disk and the broker's log, then repeat the command" },
+		[MESSAGE_TRIM_NOT_WIPED] = {
+		    "the records are removed, but copies stay in a journal that another, failed partition needs",
+		    "check the disk, and repeat the command when all partitions are open again" },
 	};
 
 	if (answer->outcome == MESSAGE_TRIM_BEYOND_END)
@@ -174,7 +177,8 @@ sum_up(const struct trimming *t)
 		segments += (uint64_t)a->segments;
 		bytes += (uint64_t)a->bytes;
 		failed += a->outcome != MESSAGE_TRIM_DONE;
-		progress |= a->outcome == MESSAGE_TRIM_DONE || (a->outcome == MESSAGE_TRIM_NOT_SEALED && a->segments > 0);
+		progress |= a->outcome == MESSAGE_TRIM_DONE || a->outcome == MESSAGE_TRIM_NOT_WIPED ||
+		    (a->outcome == MESSAGE_TRIM_NOT_SEALED && a->segments > 0);
 	}
 	if (t->order.apply)
 		log_info("trim of %s: removed %" PRIu64 " segment%s with %" PRIu64 " bytes; %d of %d partition%s done", t->name,

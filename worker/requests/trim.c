@@ -180,7 +180,7 @@ await_wipe(struct lane *lane)
 	int error = journaling_check_wipe(lane->worker);
 
 	if (error != EINPROGRESS)
-		finish_trim(lane, error == 0 ? MESSAGE_TRIM_DONE : MESSAGE_TRIM_NOT_REMOVED, error);
+		finish_trim(lane, error == 0 ? MESSAGE_TRIM_DONE : MESSAGE_TRIM_NOT_WIPED, 0);
 }
 
 void
