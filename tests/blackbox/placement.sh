@@ -74,6 +74,22 @@ a_reload_of_visibility_moves_no_topic() {
 	stop_broker
 }
 
+# Records arrive during the old worker's last flush, so its replacement finds them acknowledged but unflushed.
+a_reload_to_durable_keeps_unflushed_records_visible() {
+	topics=$'t = 4\n[topic t]\nvisibility = written' start_broker
+	logbroker bench produce --batch-records 1 --in-flight 1 --duration 10min t >bench.err 2>&1 &
+	local producer=$!
+	await test -s data/t-0/00000000000000000000.log
+	for visibility in durable written durable written durable; do
+		sed -i "s/^visibility = .*/visibility = $visibility/" broker.ini
+		logbroker reload --strict >reload.err 2>&1
+	done
+	kill $producer
+	wait $producer || :
+	has_status 1 grep 'open again with less' broker.err
+	stop_broker
+}
+
 a_topic_behind_a_link_is_advised_to_set_a_group() {
 	mkdir data other_disk
 	ln -s ../other_disk data/b-0
@@ -237,6 +253,7 @@ check durable_topics_share_a_worker 2
 check durable_topics_share_a_worker 8
 check large_written_topics_get_different_workers
 check a_reload_of_visibility_moves_no_topic
+check a_reload_to_durable_keeps_unflushed_records_visible
 check a_topic_behind_a_link_is_advised_to_set_a_group
 check topics_that_are_all_behind_links_get_no_advice
 check a_change_of_workers_needs_a_restart auto 2

@@ -47,7 +47,7 @@ struct partition_known {
 	 * a new write, then writes that data again. Requires from_disk.
 	 */
 	bool failed;
-	int64_t shown_end;	/* with from_disk: the high watermark, which stays published until the log is open */
+	int64_t shown_end;	/* with from_disk or released: the high watermark, which stays published until the log is open */
 	/*
 	 * The state at a clean stop, which flushed everything; NULL: unknown. If the file still has that size and modification
 	 * time, recovery trusts the page cache, reads nothing after the end, and does not flush again.
@@ -55,8 +55,8 @@ struct partition_known {
 	const struct stop_state *stopped;
 	/*
 	 * `stopped` comes from partition_release in a running worker, not from a clean stop. Only records below durable_end are
-	 * flushed. The open does not flush, so the rest stays unflushed. If the file is unchanged but the log ends elsewhere,
-	 * the partition stays closed.
+	 * flushed. The open does not flush, unless durable_only would hide records below shown_end. If the file is unchanged
+	 * but the log ends elsewhere, the partition stays closed.
 	 */
 	bool released;
 	int64_t durable_end;		/* with released: the published durable end */
