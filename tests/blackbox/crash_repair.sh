@@ -256,6 +256,35 @@ a_trim_leaves_nothing_in_the_journal_of_an_earlier_broker() {
 	stop_broker
 }
 
+# peak_kib WORKER
+peak_kib() {
+	local pid
+	pid=$(logbroker status | awk -v n="$1" '$1 == n && $2 == "serving" { print $3 }')
+	awk '$1 == "VmHWM:" { print $2 }' "/proc/$pid/status"
+}
+
+has_filled_journal() {
+	logbroker bench produce --in-flight 1 --batch-records 8 --record-size 990 -n 800 a >bench.err 2>&1
+	[ "$(cat data/worker-0.*.journal 2>/dev/null | tr -d '\0' | wc -c)" -gt 3000000 ]
+}
+
+# Otherwise a start after a crash needs all journals in the memory of each worker. The copies stand for those of many workers.
+a_worker_does_not_keep_the_journals_of_others() {
+	local journal copy
+	topics=$'a = 1\nb = 1\n[topic a]\ngroup = 0\n[topic b]\ngroup = 1'
+	start_broker
+	await has_filled_journal
+	kill_broker
+	journal=$(echo data/worker-0.*.journal)
+	for copy in {10..29}; do
+		ln "$journal" "${journal%.*.journal}.00000000000000$copy.journal"
+	done
+	ASAN_OPTIONS=${ASAN_OPTIONS:-}:quarantine_size_mb=0 start_broker
+	echo "$(peak_kib 0) and $(peak_kib 1) KiB" >peaks.err
+	[ "$(peak_kib 1)" -lt $(($(peak_kib 0) * 2 / 3)) ]
+	stop_broker
+}
+
 check damage_after_the_recovery_point_keeps_the_partition_closed file 92 50 1
 check damage_after_the_recovery_point_keeps_the_partition_closed file 92 1 1
 check damage_after_the_recovery_point_keeps_the_partition_closed mapped 92 50 255
@@ -273,4 +302,5 @@ check one_command_releases_the_journal_of_a_deleted_topic 'a b'
 check dropping_the_journal_keeps_the_records_that_fit
 check one_command_opens_the_copy_of_a_running_broker
 check a_trim_leaves_nothing_in_the_journal_of_an_earlier_broker
+check a_worker_does_not_keep_the_journals_of_others
 finish

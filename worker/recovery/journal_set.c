@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <sys/param.h>
 
@@ -236,41 +237,6 @@ fail_reading(struct journal_set *set, const char *name)
 	return -1;
 }
 
-/* The owner reports damage and errors, so they close no partition of the borrower. */
-static int
-borrow_file(struct journal_set *set, int data_fd, const char *name)
-{
-	size_t run_count = set->run_count;
-
-	if (add_file(set, data_fd, name) == -1) {
-		if (file_is_shortage(errno))
-			return -1;
-		set->run_count = run_count;
-	}
-	set->files[set->file_count - 1].is_borrowed = true;
-	set->files[set->file_count - 1].damage_position = -1;
-	return 0;
-}
-
-static int
-add_if_wanted(struct journal_set *set, int data_fd, const char *name, const struct journal_owner *reader, bool borrows)
-{
-	bool is_shared;
-	long worker;
-	char *rest;
-
-	if (fnmatch("worker-*.journal", name, 0) != 0 && fnmatch("worker-*.journal.tmp", name, 0) != 0)
-		return 0;
-	worker = strtol(name + strlen("worker-"), &rest, 10);
-	is_shared = reader == NULL || strtoull(rest + 1, NULL, 16) != reader->broker_id;
-	if (!is_shared && worker != reader->worker)
-		return borrows ? borrow_file(set, data_fd, name) : 0;
-	if (add_file(set, data_fd, name) == -1)
-		return -1;
-	set->files[set->file_count - 1].is_shared = is_shared;
-	return 0;
-}
-
 /* Gives zeros if the log has no readable manifest. Fails only if memory or descriptors are short. */
 static int
 read_identity(int data_fd, const char *name, uint8_t *identity)
@@ -290,6 +256,66 @@ read_identity(int data_fd, const char *name, uint8_t *identity)
 	memcpy(identity, manifest.identity, MANIFEST_IDENTITY_BYTES);
 	manifest_free(&manifest);
 	return file_close(dir_fd, 0);
+}
+
+/*
+ * Forgets the last file's runs, which begin at index `from`, unless one of their logs has left its directory. Otherwise each
+ * worker would hold the journals of all workers in memory.
+ */
+static int
+drop_unless_renamed(struct journal_set *set, int data_fd, size_t from)
+{
+	struct journal_file *file = &set->files[set->file_count - 1];
+	uint8_t identity[MANIFEST_IDENTITY_BYTES];
+
+	for (size_t i = from; i < set->run_count; i++) {
+		if (read_identity(data_fd, set->runs[i].entry.name, identity) == -1)
+			return -1;
+		if (memcmp(identity, set->runs[i].entry.identity, sizeof(identity)) != 0)
+			return 0;
+	}
+	while (set->run_count > from)
+		times_free(&set->runs[--set->run_count].entry.times);
+	free(file->content);
+	file->content = NULL;
+	/* Small blocks pin the freed buffers in the heap, so glibc would keep their pages. */
+	malloc_trim(0);
+	return 0;
+}
+
+/* The owner reports damage and errors, so they close no partition of the borrower. */
+static int
+borrow_file(struct journal_set *set, int data_fd, const char *name)
+{
+	size_t run_count = set->run_count;
+
+	if (add_file(set, data_fd, name) == -1) {
+		if (file_is_shortage(errno))
+			return -1;
+		set->run_count = run_count;
+	}
+	set->files[set->file_count - 1].is_borrowed = true;
+	set->files[set->file_count - 1].damage_position = -1;
+	return drop_unless_renamed(set, data_fd, run_count);
+}
+
+static int
+add_if_wanted(struct journal_set *set, int data_fd, const char *name, const struct journal_owner *reader, bool borrows)
+{
+	bool is_shared;
+	long worker;
+	char *rest;
+
+	if (fnmatch("worker-*.journal", name, 0) != 0 && fnmatch("worker-*.journal.tmp", name, 0) != 0)
+		return 0;
+	worker = strtol(name + strlen("worker-"), &rest, 10);
+	is_shared = reader == NULL || strtoull(rest + 1, NULL, 16) != reader->broker_id;
+	if (!is_shared && worker != reader->worker)
+		return borrows ? borrow_file(set, data_fd, name) : 0;
+	if (add_file(set, data_fd, name) == -1)
+		return -1;
+	set->files[set->file_count - 1].is_shared = is_shared;
+	return 0;
 }
 
 /* Gives the run at index `at` to the directory `name`. If a copy of that directory has it already, the run is doubled. */
