@@ -95,7 +95,7 @@ a_topic_behind_a_link_is_advised_to_set_a_group() {
 	ln -s ../other_disk data/b-0
 	topics=$'a = 1\nb = 1' start_broker
 	has_placement 1 'a:0 b:0'
-	grep -q "warning.*topic 'b' is behind a link or mount.*set a group in .topic b." broker.err
+	grep -q "warning.*topic 'b' is behind a link or mount.*set group = 1 or higher in .topic b." broker.err
 	stop_broker
 	(supervisor_on_fake_host -t -f broker.ini) >check.err 2>&1
 	[ "$(grep -c 'behind a link' check.err)" -eq 1 ]
