@@ -293,8 +293,7 @@ warn_of_shared_workers(const struct settings *settings, const char *path, FILE *
 			if (may_be_on_another_disk(settings, topic))
 				fprintf(warnings, "%s:%d: topic '%s' is behind a link or mount, so a stall of its disk can delay "
 				    "the other topics of worker %d (set group = 1 or higher in [topic %s])\n",
-				    path, topic->line, topic->name,
-				    topic->worker, topic->name);
+				    path, topic->line, topic->name, topic->worker, topic->name);
 }
 
 int

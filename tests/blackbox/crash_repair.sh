@@ -256,6 +256,21 @@ a_trim_leaves_nothing_in_the_journal_of_an_earlier_broker() {
 	stop_broker
 }
 
+a_trim_fails_while_the_journal_of_a_deleted_topic_has_copies() {
+	LOGBROKER_TEST_WORKERS=1
+	cut_power
+	rm -r data/a-0
+	configure b
+	start_broker
+	has_status 7 logbroker trim b --all --apply >trim.err 2>&1
+	grep -q 'copies may stay in a journal' trim.err
+	run_printed_repair 6
+	start_broker
+	logbroker trim b --all --apply >/dev/null
+	has_status 1 grep -rq 'b 0000' data
+	stop_broker
+}
+
 # peak_kib WORKER
 peak_kib() {
 	local pid
@@ -301,6 +316,7 @@ check one_command_releases_the_journal_of_a_deleted_topic b
 check one_command_releases_the_journal_of_a_deleted_topic 'a b'
 check dropping_the_journal_keeps_the_records_that_fit
 check one_command_opens_the_copy_of_a_running_broker
+check a_trim_fails_while_the_journal_of_a_deleted_topic_has_copies
 check a_trim_leaves_nothing_in_the_journal_of_an_earlier_broker
 check a_worker_does_not_keep_the_journals_of_others
 finish

@@ -13,7 +13,13 @@
 #include "tests/kit/wire.h"
 
 /* What the broker is made to do while the disk stalls. */
-enum action { SERVE, REPLACE, STOP, RESTART };
+enum action {
+	SERVE,
+	SERVE_LONE,	/* the producer has been alone on a fast disk, so the loop itself flushes */
+	REPLACE,
+	STOP,
+	RESTART,
+};
 
 enum { LONE_RECORDS = 500 };
 
@@ -21,17 +27,16 @@ static const struct scene {
 	const char *stall;	/* see stall_preload.c */
 	enum action action;
 	const char *health;
-	bool is_lone;		/* the producer has been alone on a fast disk, so the loop itself flushes */
 } scenes[] = {
-	{ "touch write.sleep", SERVE, "worker 0: waiting for the disk (serving)", false },
-	{ "touch flush.sleep", SERVE, "worker 0: waiting for the disk (serving)", true },
-	{ "touch flush.sleep device.busy", SERVE, "worker 0: waiting for the disk (serving)", false },
-	{ "touch write.block", REPLACE, "worker 0: waiting for the disk (serving)", false },
-	{ "touch flush.sleep", REPLACE, "worker 0: waiting for the disk (serving)", false },
-	{ "touch write.sleep", STOP, "worker 0: waiting for the disk (stopping)", false },
-	{ "touch flush.block", STOP, "worker 0: waiting for the disk (stopping)", false },
-	{ "touch write.block", RESTART, "worker 0: waiting for the disk (taking its settings)", false },
-	{ "touch flush.sleep", RESTART, "worker 0: waiting for the disk (opening its logs)", false },
+	{ "touch write.sleep", SERVE, "worker 0: waiting for the disk (serving)" },
+	{ "touch flush.sleep", SERVE_LONE, "worker 0: waiting for the disk (serving)" },
+	{ "touch flush.sleep device.busy", SERVE, "worker 0: waiting for the disk (serving)" },
+	{ "touch write.block", REPLACE, "worker 0: waiting for the disk (serving)" },
+	{ "touch flush.sleep", REPLACE, "worker 0: waiting for the disk (serving)" },
+	{ "touch write.sleep", STOP, "worker 0: waiting for the disk (stopping)" },
+	{ "touch flush.block", STOP, "worker 0: waiting for the disk (stopping)" },
+	{ "touch write.block", RESTART, "worker 0: waiting for the disk (taking its settings)" },
+	{ "touch flush.sleep", RESTART, "worker 0: waiting for the disk (opening its logs)" },
 };
 
 enum { SCENES = sizeof(scenes) / sizeof(scenes[0]) };
@@ -43,11 +48,11 @@ begin_scene(struct broker *broker, const struct scene *scene)
 	struct wire_bytes request = { 0 };
 	int fd;
 
-	broker_start(broker, &(struct broker_config){ .broker = "drain_timeout = 3s\n", .in_memory = scene->is_lone,
+	broker_start(broker, &(struct broker_config){ .broker = "drain_timeout = 3s\n", .in_memory = scene->action == SERVE_LONE,
 	    .environment = admin_stall_environment() });
-	broker->workers_may_die = scene->action != SERVE;
+	broker->workers_may_die = scene->action > SERVE_LONE;
 	fd = wire_connect_tcp(broker->port);
-	for (int i = 0; scene->is_lone && i < LONE_RECORDS; i++)
+	for (int i = 0; scene->action == SERVE_LONE && i < LONE_RECORDS; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "x", 1, NULL), WIRE_OK);
 	admin_run(broker, scene->stall);
 	wire_put_produce_one(&request, 1, "t", 0, WIRE_FORCED, "x", 1);
@@ -58,7 +63,7 @@ begin_scene(struct broker *broker, const struct scene *scene)
 		admin_run(broker, "sed -i '1a max_fetch_wait = 7s' broker.ini");
 	if (scene->action == RESTART)
 		kill(broker->workers[0], SIGKILL);
-	else if (scene->action != SERVE)
+	else if (scene->action > SERVE_LONE)
 		kill(broker->pid, scene->action == STOP ? SIGTERM : SIGHUP);
 	return fd;
 }
@@ -117,11 +122,11 @@ START_TEST(a_worker_that_waits_for_the_disk_is_reported_and_continues)
 END_TEST
 
 static const struct scene slow_scenes[] = {
-	{ "touch write.block device.busy", SERVE, "ok\n", false },
-	{ "touch flush.block device.busy", SERVE, "ok\n", false },
-	{ "touch flush.block device.flushing", SERVE, "ok\n", false },
-	{ "touch flush.block device.busy", REPLACE, "ok\n", false },
-	{ "touch flush.block device.busy", STOP, "worker 0: down (stopping)", false },
+	{ "touch write.block device.busy", SERVE, "ok\n" },
+	{ "touch flush.block device.busy", SERVE, "ok\n" },
+	{ "touch flush.block device.flushing", SERVE, "ok\n" },
+	{ "touch flush.block device.busy", REPLACE, "ok\n" },
+	{ "touch flush.block device.busy", STOP, "worker 0: down (stopping)" },
 };
 
 enum { SLOW_SCENES = sizeof(slow_scenes) / sizeof(slow_scenes[0]), QUEUED_PARTITIONS = 128 };

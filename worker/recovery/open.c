@@ -365,7 +365,7 @@ replay_run(struct recovery *r, struct partition_known *known, const struct journ
 		    "%s/%020" PRId64 ".log ends before offset %" PRId64 ", where %s continues it: "
 		    "acknowledged records are lost, or tar, rsync or cp has copied data_dir from a running broker. To open all "
 		    "partitions of such a copy where their segments end, stop the broker and run: " REPLAY_DROP_COMMAND
-		    ". If it is no copy: " RECOVERY_ADVICE, r->name, run->base, run->offset, file, recovery_name_data_dir(known));
+		    ". Otherwise, do this. " RECOVERY_ADVICE, r->name, run->base, run->offset, file, recovery_name_data_dir(known));
 		return -1;
 	case REPLAY_NO_LOG:
 		snprintf(r->why, PARTITION_WHY_BYTES, "its directory has no log, but %s holds its acknowledged offsets %" PRId64

@@ -1,6 +1,7 @@
 #include "worker/requests/lane.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -81,10 +82,12 @@ lane_create_all(struct worker *worker)
 }
 
 void
-lane_sweep_journals(const struct worker *worker)
+lane_sweep_journals(struct worker *worker)
 {
-	replay_sweep(worker->data_fd, &worker->inherited,
+	const char *needed = replay_sweep(worker->data_fd, &worker->inherited,
 	    &(struct replay_reporter){ .data_dir = worker->data_dir, .topics = &worker->topics, .worker = worker->number });
+
+	snprintf(worker->kept_journal, sizeof(worker->kept_journal), "%s", needed != NULL ? needed : "");
 }
 
 /* The marker omits a log that has failed or could not be opened, so the next start recovers that one. */

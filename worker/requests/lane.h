@@ -187,7 +187,7 @@ void lane_free_all(struct worker *worker);
 void lane_leave_all(struct worker *worker);
 
 /* Removes the inherited journals that no log needs, and logs why the others stay. Waits for the disk. */
-void lane_sweep_journals(const struct worker *worker);
+void lane_sweep_journals(struct worker *worker);
 
 /*
  * Releases all logs for a replacement. No job may be running. Returns the number of items in `ends`, which needs room for

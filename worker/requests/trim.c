@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "worker/requests/fetch.h"
 #include "worker/requests/rolling.h"
@@ -174,13 +175,26 @@ await_removal(struct lane *lane)
 	}
 }
 
+/* On a full disk that journal stays only until a trim has freed the space for its replay. Another worker may have removed it. */
+static bool
+keeps_inherited_journal(const struct worker *worker)
+{
+	if (worker->kept_journal[0] == '\0')
+		return false;
+	for (const struct lane *lane = worker->lanes; lane < worker->lanes + worker->lane_count; lane++)
+		if (lane->log != NULL && partition_awaits_space(lane->log))
+			return false;
+	return faccessat(worker->data_fd, worker->kept_journal, F_OK, 0) == 0;
+}
+
 static void
 await_wipe(struct lane *lane)
 {
 	int error = journaling_check_wipe(lane->worker);
 
-	if (error != EINPROGRESS)
-		finish_trim(lane, error == 0 ? MESSAGE_TRIM_DONE : MESSAGE_TRIM_NOT_WIPED, 0);
+	if (error == EINPROGRESS)
+		return;
+	finish_trim(lane, error != 0 || keeps_inherited_journal(lane->worker) ? MESSAGE_TRIM_NOT_WIPED : MESSAGE_TRIM_DONE, 0);
 }
 
 void

@@ -122,7 +122,8 @@ export function judgeHealth(snapshot, forecast, topics, users) {
 	const [first, ...details] = [...problems, ...listWarnings(snapshot, forecast)];
 	if (!ready)
 		return { tone: "warning", sentence: `The broker is ${stopping ? "stopping" : "starting"}.`, details: problems };
-	const hasAdvice = problems.length > 0 || users.length > 0 || /^(the disk is slow|unread records|the backup)/.test(first ?? "");
+	const hasAdvice = problems.length > 0 || users.length > 0 ||
+		/^(the disk is slow|unread records|the backup)/.test(first ?? "");
 	const advice = hasAdvice ? [...listAdvice(first, topics, users)] : [];
 	if (problems.length > 0)
 		return { tone: "bad", sentence: `Needs attention: ${first}.`, details, advice };
