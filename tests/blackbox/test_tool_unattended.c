@@ -152,14 +152,10 @@ static const struct script scripts[] = {
 	    "unflush; spoil '\\0' 4096; logbroker verify data/t-0 >out; echo exit $?\n"
 	    "grep -o 'start the broker, which repairs\\|[0-9]* records' out; broker start; logbroker consume t | wc -l",
 	    "exit 0\nstart the broker, which repairs\n75 records\n75\n", NULL },
-	{ "old content in whole sectors of the unflushed end is a hole too",
-	    STOPPED_LOG
-	    "unflush; spoil x 4096; logbroker verify data >out; echo exit $?; broker start; logbroker consume t | wc -l",
-	    "exit 0\n75\n", NULL },
 	{ "a hole in flushed records and other damage are corruption",
 	    STOPPED_LOG
-	    "cp $log good; spoil '\\0' 4096; logbroker verify data >out; echo exit $?\n"
-	    "unflush; cp good $log; spoil x 100; logbroker verify data >out; echo exit $?; broker start",
+	    "spoil '\\0' 4096; logbroker verify data >out; echo exit $?\n"
+	    "unflush; spoil x 4096; logbroker verify data >out; echo exit $?; broker start",
 	    "exit 6\nexit 6\n", NULL },
 };
 

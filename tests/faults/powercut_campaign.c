@@ -131,6 +131,7 @@ try_state(const struct state *state, void *context)
 	campaign->result.distinct += is_new(&campaign->trees, hash);
 	deep = campaign->result.states++ % DEEP_EVERY == 0;
 	campaign->kind = state->kind;
+	check_has_garbage = state->garbage;
 	return check_state(campaign->check, &campaign->image, campaign->ledger, deep, state->seed, campaign->why);
 }
 

@@ -32,6 +32,8 @@ enum { CUT_RECOVERIES = 4, CONVERT_EVERY = 4, STATES_OF_EVENT = 11, ANY_RECORD =
 
 static const char NAME[] = "t-0", DATA[] = "data";
 
+bool check_has_garbage;
+
 struct check {
 	struct check_settings settings;
 	char state_path[CHECK_PATH_BYTES], again_path[CHECK_PATH_BYTES];
@@ -122,6 +124,14 @@ catch_lines(void)
 		sigaction(deadly[i], &action, &handled_before[i]);
 }
 
+/* The model's disk does, like ext4 with data=writeback. Without garbage in the state, recovery must not need that excuse. */
+static bool
+show_old_blocks(int fd)
+{
+	(void)fd;
+	return check_has_garbage;
+}
+
 struct check *
 check_begin(const struct check_settings *settings)
 {
@@ -131,7 +141,9 @@ check_begin(const struct check_settings *settings)
 	check->settings = *settings;
 	snprintf(check->state_path, sizeof(check->state_path), "%.400s/state", settings->work_path);
 	snprintf(check->again_path, sizeof(check->again_path), "%.400s/again", settings->work_path);
-	check->kernel = check->plain = check->recording = syscalls;
+	check->kernel = syscalls;
+	syscalls.shows_old_blocks = show_old_blocks;
+	check->plain = check->recording = syscalls;
 	check->plain.fdatasync = check->plain.fsync = no_force;
 	recorder_use_stores(&check->recording);
 	recorder_use_calls(&check->recording);
@@ -620,6 +632,7 @@ check_again(const struct state *state, void *context)
 	model_image(again->model, state->fates, state->seed, state->garbage, &check->image);
 	image_write(&check->image, check->again_path);
 	check->recoveries++;
+	check_has_garbage = check_has_garbage || state->garbage;
 	done = judge_manifest(&check->image, check->again_path, again->finished ? check->first.end : 0, why);
 	if (done == 0)
 		done = recover(check, check->again_path, &check->second, &p, why);

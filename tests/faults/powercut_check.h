@@ -38,6 +38,8 @@ struct check_settings {
 
 struct check;
 
+extern bool check_has_garbage;	/* of the state that check_state gets next; see model_image */
+
 /* One at a time: system calls and log lines are this process's. */
 struct check *check_begin(const struct check_settings *settings);
 void check_end(struct check *check);

@@ -8,6 +8,7 @@
 #include "tests/kit/unit.h"
 #include "worker/recovery/hole.h"
 #include "worker/storage/file.h"
+#include "worker/storage/syscalls.h"
 
 enum { SECTOR = 512, HEADER = 8, FILE_BYTES = 8192, SMALL = 300, LARGE = 1500 };
 
@@ -64,29 +65,47 @@ START_TEST(every_lost_word_is_a_hole)
 }
 END_TEST
 
+enum disk { ZEROS, OLD, OLD_REPLAYED };	/* what a lost block shows, and whether a replay has ended at the record */
+
 static const struct {
 	int position, size;	/* of the record */
 	int from, to, byte;	/* what is overwritten, and with what */
-	bool after_replay, damaged;
+	enum disk disk;
+	bool damaged;
 } rows[] = {
-	{ 400, SMALL, 400, SECTOR, 0, false, false },		/* the sector is older than the record */
-	{ 509, SMALL, 509, SECTOR, 0, false, false },		/* so it has a part of the length */
-	{ 400, LARGE, SECTOR, 2 * SECTOR, 0, false, false },	/* a sector is missing */
-	{ 400, LARGE, SECTOR, 2 * SECTOR, 0xEE, false, false },	/* or has its former content */
-	{ 400, SMALL, SECTOR, 2 * SECTOR, 0xEE, false, false },
-	{ 400, SMALL, 400, SECTOR, 0xEE, true, false },		/* a replay has overwritten a part of that content */
-	{ 400, SMALL, 400, SECTOR, 0xEE, false, true },
-	{ 400, SMALL, 450, 550, 0xEE, false, true },
-	{ 400, SMALL, 700, 720, 0xEE, false, true },		/* two records */
-	{ 400, SMALL, 400, 404, 0xEE, false, true },
-	{ 8, SMALL, 20, 21, 0xEE, true, true },
+	{ 400, SMALL, 400, SECTOR, 0, ZEROS, false },		/* the sector is older than the record */
+	{ 509, SMALL, 509, SECTOR, 0, ZEROS, false },		/* so it has a part of the length */
+	{ 400, LARGE, SECTOR, 2 * SECTOR, 0, ZEROS, false },	/* a sector is missing */
+	{ 400, LARGE, SECTOR, 2 * SECTOR, 0xEE, OLD, false },	/* or has its former content */
+	{ 400, SMALL, SECTOR, 2 * SECTOR, 0xEE, OLD, false },
+	{ 400, SMALL, 400, SECTOR, 0xEE, OLD_REPLAYED, false },	/* a replay has overwritten a part of that content */
+	{ 400, LARGE, SECTOR, 2 * SECTOR, 0xEE, ZEROS, true },	/* a wrong sector is damage on other file systems */
+	{ 400, SMALL, SECTOR, 2 * SECTOR, 0xEE, ZEROS, true },
+	{ 406, SMALL, SECTOR, 9 * SECTOR, 0xEE, ZEROS, true },	/* also if the high bytes of the length end a word */
+	{ 400, SMALL, 400, SECTOR, 0xEE, OLD, true },
+	{ 400, SMALL, 450, 550, 0xEE, OLD, true },
+	{ 400, SMALL, 700, 720, 0xEE, OLD, true },		/* two records */
+	{ 400, SMALL, 400, 404, 0xEE, OLD, true },
+	{ 8, SMALL, 20, 21, 0xEE, OLD_REPLAYED, true },
 };
+
+static bool
+show_old_blocks(int fd)
+{
+	(void)fd;
+	return true;
+}
 
 START_TEST(only_a_lost_write_is_a_hole)
 {
+	const struct syscalls kernel = syscalls;
+
+	if (rows[_i].disk != ZEROS)
+		syscalls.shows_old_blocks = show_old_blocks;
 	make_file(rows[_i].position, rows[_i].size);
 	memset(file + rows[_i].from, rows[_i].byte, (size_t)(rows[_i].to - rows[_i].from));
-	ck_assert_int_eq(is_damaged(rows[_i].position, rows[_i].after_replay), rows[_i].damaged);
+	ck_assert_int_eq(is_damaged(rows[_i].position, rows[_i].disk == OLD_REPLAYED), rows[_i].damaged);
+	syscalls = kernel;
 }
 END_TEST
 

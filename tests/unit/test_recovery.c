@@ -728,10 +728,9 @@ START_TEST(old_data_before_a_hole_is_not_the_other_format)
 	size_t bytes;
 	uint8_t *whole;
 
-	make_log(RECORD_CRC32C, 12, 64);
+	make_log(RECORD_CRC32C, 5, 64);
 	whole = logkit_read_file(path, &bytes);
 	logkit_remove_manifest(&kit);
-	memset(whole, 0xEE, 512);
 	memcpy(whole, old, sizeof(old));
 	expect_recovered(whole, bytes, 0, 64);
 	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);

@@ -4,8 +4,8 @@
  *   - A sector is missing, or is older than the write. The lost bytes read as zeros.
  *   - With write_mode = mapped, the kernel wrote a page back during a store, or the worker died before it stored the length.
  *     Single aligned words, or the length, read as zeros.
- *   - The file system shows the former content of a new sector, as ext4 can with data=writeback or without a journal. A replay
- *     overwrites such a sector only up to the end of its records.
+ *   - On ext4 with data=writeback, a new sector shows its former content. A replay overwrites such a sector only up to the end of
+ *     its records.
  *
  * All else is damage. A healthy record may have zeros too, or cover a sector. Then only its checksum can prove damage, by pointing
  * to one wrong bit.
@@ -19,6 +19,7 @@
 
 #include "worker/recovery/walk.h"
 #include "worker/storage/direct.h"
+#include "worker/storage/syscalls.h"
 
 enum { SECTOR_BYTES = 512, WORD_BYTES = 8, LENGTH_BYTES = 4 };
 
@@ -27,7 +28,7 @@ static const uint32_t CRC32C_POLYNOMIAL = 0x82F63B78;	/* reflected */
 struct suspect {
 	struct walk_step step;	/* begins with the invalid record */
 	int64_t resume;		/* position of the next valid record, or -1 */
-	uint8_t *bytes;		/* the record; only its length, if that is wrong or impossible */
+	uint8_t *bytes;		/* the record by its length, and what follows it up to the next valid one */
 	size_t size;
 };
 
@@ -69,9 +70,9 @@ read_record(struct suspect *s, int fd)
 
 	if (read_exactly(fd, length, sizeof(length), s->step.position) == -1)
 		return -1;
-	s->size = LENGTH_BYTES;
+	s->size = (size_t)MAX(LENGTH_BYTES, MIN(s->resume - s->step.position, RECORD_MAX_BYTES));
 	if (s->step.verdict == RECORD_WRONG_SUM && !s->step.length_only)
-		s->size = RECORD_HEADER_MAX_BYTES + (size_t)MIN(bytes_get_u32(length), RECORD_MAX_BYTES);
+		s->size = MAX(s->size, RECORD_HEADER_MAX_BYTES + (size_t)MIN(bytes_get_u32(length), RECORD_MAX_BYTES));
 	s->bytes = malloc(s->size);
 	return s->bytes == NULL ? -1 : read_exactly(fd, s->bytes, s->size, s->step.position);
 }
@@ -93,11 +94,18 @@ is_in_zero_word(const struct suspect *s, size_t at)
 	return is_zero(s->bytes + from, (size_t)(to - from));
 }
 
-/* The high bytes of a length are mostly zeros. They count only if the length does not lead to the next record. */
+/*
+ * The high bytes of a length are mostly zeros, so they prove nothing. If the length does not lead to the next record, its low bytes
+ * count, and so does the lost length of a later record.
+ */
 static bool
 has_zero_word(const struct suspect *s)
 {
-	for (size_t at = s->step.single ? LENGTH_BYTES : 0; at < s->size; at++)
+	static const uint8_t no_length[LENGTH_BYTES];
+
+	if (!s->step.single && memmem(s->bytes, s->size, no_length, sizeof(no_length)) != NULL)
+		return true;
+	for (size_t at = s->step.single ? LENGTH_BYTES : LENGTH_BYTES - 1; at < s->size; at++)
 		if (is_in_zero_word(s, at))
 			return true;
 	return false;
@@ -145,13 +153,13 @@ find_flipped_bit(const struct suspect *s)
 }
 
 static bool
-is_hole(const struct suspect *s, bool after_replay)
+is_hole(const struct suspect *s, bool may_be_old, bool after_replay)
 {
 	const struct walk_step *step = &s->step;
 	bool is_one_record = step->single && s->resume == step->position + step->bytes;
 	size_t flipped = 0;
 
-	if (after_replay && s->resume / SECTOR_BYTES > step->position / SECTOR_BYTES)
+	if (may_be_old && after_replay && s->resume / SECTOR_BYTES > step->position / SECTOR_BYTES)
 		return true;
 	if (step->length_only)
 		return is_length_lost(s);
@@ -162,7 +170,9 @@ is_hole(const struct suspect *s, bool after_replay)
 		flipped = find_flipped_bit(s);
 	if (flipped != 0)
 		return is_in_zero_word(s, flipped);
-	return s->resume == -1 || s->resume >= roundup(step->position, SECTOR_BYTES) + SECTOR_BYTES || has_zero_word(s);
+	if (may_be_old && s->resume >= roundup(step->position, SECTOR_BYTES) + SECTOR_BYTES)
+		return true;
+	return s->resume == -1 || has_zero_word(s);
 }
 
 int
@@ -175,7 +185,7 @@ hole_judge(int fd, int64_t position, int64_t file_bytes, bool after_replay, bool
 	if (done == -1 || s.step.kind != WALK_BAD || s.step.last)
 		return done;
 	done = read_record(&s, fd);
-	*damaged = done == 0 && !is_hole(&s, after_replay);
+	*damaged = done == 0 && !is_hole(&s, syscalls.shows_old_blocks(fd), after_replay);
 	free(s.bytes);
 	return done;
 }

@@ -6,10 +6,13 @@
 #include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -66,6 +69,26 @@ kernel_fiemap(int fd, struct fiemap *map)
 	return ioctl(fd, FS_IOC_FIEMAP, map);
 }
 
+/* Other file systems, and ext4 in its other modes, show zeros there. */
+static bool
+kernel_shows_old_blocks(int fd)
+{
+	char device[32], *line = NULL;
+	size_t capacity = 0;
+	bool found = false;
+	struct stat st;
+	FILE *mounts;
+
+	if (fstat(fd, &st) == -1 || (mounts = fopen("/proc/self/mountinfo", "re")) == NULL)
+		return false;
+	snprintf(device, sizeof(device), " %u:%u ", major(st.st_dev), minor(st.st_dev));
+	while (!found && getline(&line, &capacity, mounts) != -1)
+		found = strstr(line, device) != NULL && strstr(line, ",data=writeback") != NULL;
+	free(line);
+	fclose(mounts);
+	return found;
+}
+
 struct syscalls syscalls = {
 	.open = kernel_open,
 	.fstat = kernel_fstat,
@@ -90,4 +113,5 @@ struct syscalls syscalls = {
 	.pread_nowait = kernel_pread_nowait,
 	.fadvise = posix_fadvise,
 	.fiemap = kernel_fiemap,
+	.shows_old_blocks = kernel_shows_old_blocks,
 };

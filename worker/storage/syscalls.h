@@ -6,6 +6,7 @@
 #ifndef WORKER_SYSCALLS_H
 #define WORKER_SYSCALLS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>
@@ -37,6 +38,7 @@ struct syscalls {
 	ssize_t (*pread_nowait)(int fd, void *to, size_t size, off_t position);	/* EAGAIN: not in memory any more */
 	int (*fadvise)(int fd, off_t position, off_t size, int advice);		/* posix_fadvise */
 	int (*fiemap)(int fd, struct fiemap *map);				/* FS_IOC_FIEMAP */
+	bool (*shows_old_blocks)(int fd);	/* after a power cut, an unflushed block may have its former content */
 };
 
 /* The table in use: the kernel's calls, unless a test has put others there. */
