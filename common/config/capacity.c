@@ -19,7 +19,7 @@ enum {
 	/* Each of a worker's two journal files has JOURNAL_BYTES. With many partitions, it can grow up to JOURNAL_MAX_BYTES. */
 	JOURNAL_BYTES = 8 * MIB,
 	JOURNAL_MAX_BYTES = 64 * MIB,
-	JOURNAL_PARTITION_BYTES = 256 * 1024,
+	JOURNAL_PARTITION_BYTES = 64 * 1024,
 	MARK_BYTES = 16,		/* the size of an index entry */
 	PROPOSAL_MIN_BYTES = 64 * 1024,
 	/* A proposed limit leaves 1/8 of the room free, for new batches and for segments that await removal. */

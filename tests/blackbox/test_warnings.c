@@ -101,7 +101,7 @@ static const struct {
 	{ "", "t = 4\n" LIMIT "8MiB\nsegment_bytes = 8MiB\n", "(set segment_bytes = auto)" },
 	{ "", "t = 2\nu = 1\n[topic t]\nretention_bytes = 1048576TiB\n", "2 partitions .* such as .u., need space too" },
 	{ "", "t = 1\nu = 30\n[topic t]\nretention_bytes = 16MiB\n", NULL },
-	{ "", "t = 1\nu = 99\n[topic t]\nretention_bytes = 16MiB\n", "1 partition can take 68MiB" },	/* larger journals */
+	{ "", "t = 1\nu = 399\n[topic t]\nretention_bytes = 16MiB\n", "1 partition can take 68MiB" },	/* larger journals */
 	{ "", "t = 2000\n" LIMIT "1MiB\n", "use a larger disk" },
 	{ "fallocate -l 40M other", "t = 8\n" LIMIT "4MiB\n", "has 64MiB, of which the partitions can use 24MiB" },
 	{ "mkdir -p data/t-0; fallocate -l 40M data/t-0/own", "t = 8\n" LIMIT "4MiB\n", NULL },

@@ -345,7 +345,7 @@ END_TEST
 static const struct {
 	int32_t joins;
 	int64_t buffer_mib, file_mib;
-} sizes[] = { { 63, 256, 8 }, { 120, 256, 30 }, { 1000, 256, 64 }, { 1000, 64, 16 }, { 1000, 32, 8 } };
+} sizes[] = { { 255, 256, 8 }, { 480, 256, 30 }, { 2000, 256, 64 }, { 1000, 64, 16 }, { 1000, 32, 8 } };
 
 /* The first full file is limited by the small segments. */
 START_TEST(a_full_file_grows_with_its_members_within_the_memory)

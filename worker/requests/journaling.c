@@ -12,7 +12,7 @@ enum {
 	CREATE_AGAIN_S = 10,
 	ENTRY_AGE_S = 10,		/* emptying a file costs a flush for each member, so it should be rare */
 	IDLE_WIPE_S = 30,		/* longer than a file waits for its turn under load */
-	MEMBER_BYTES = 256 * 1024,	/* a full file grows until it has this much for each member */
+	MEMBER_BYTES = 64 * 1024,	/* a full file grows until it has this much for each member */
 	BUFFER_SHARE = 4,		/* entries also stay in memory, so a file is at most this part of buffer_bytes */
 	IN_LOOP_NS = 500 * 1000,	/* the loop may wait for a flush that is expected to be shorter */
 	CLOSING_SHARE = 4,		/* the last quarter of a file is reserved for frames written while it is CLOSING */
