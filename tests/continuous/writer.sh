@@ -216,7 +216,9 @@ the_writer_outlasts_a_stopped_broker() {
 	: >writer.err
 	kill_broker
 	logs 'the broker is unavailable'
+	kill -STOP "$writer" # a round during a slow start would find no open partition, and report a further outage
 	start_broker
+	kill -CONT "$writer"
 	send 6 15
 	logged_once 'the broker is available again'
 	restores 1 15

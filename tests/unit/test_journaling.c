@@ -99,6 +99,8 @@ tear_down(void)
 		finish_jobs(NULL);
 	for (int i = 0; i < LANES; i++)
 		partition_close(lanes[i].log);
+	for (int i = 0; i < JOURNALING_FILES; i++)
+		journal_close(&files[i].journal);
 	lanekit_end();
 }
 
