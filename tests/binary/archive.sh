@@ -14,7 +14,7 @@ mkdir "$top" && tar -C "$top" --strip-components=1 -xf "$archive" || exit
 the_archive_has_the_programs_and_texts() {
 	local file
 	[ "$(cd "$top/bin" && echo *)" = 'logbroker logbroker-journal loggateway logsupervisor logworker' ]
-	for file in README.md NEWS UPGRADING COPYING examples/records.{py,go,mjs} licenses/{libevent,inih,zlib,zstd}; do
+	for file in README.md NEWS UPGRADING COPYING examples/Worker.java licenses/{libevent,inih,zlib,zstd}; do
 		[ -s "$top/$file" ]
 	done
 	diff -r "$sources/man/markdown" "$top/man/markdown"

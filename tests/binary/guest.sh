@@ -16,6 +16,13 @@ unpack() {
 	PATH=$PWD/bin:$PATH
 }
 
+# run_python PORT STATEMENT: the statement gets `events`, a topic of the archive's library.
+run_python() {
+	PYTHONPATH=share/logbroker/python timeout 120 python3 -c "import logbroker
+events = logbroker.Topic('http://127.0.0.1:$1/topics/events')
+$2"
+}
+
 the_user_is_not_root_and_the_libraries_are_absent() {
 	[ "$(id -u)" -ne 0 ]
 	/sbin/ldconfig -p >libraries
@@ -24,17 +31,15 @@ the_user_is_not_root_and_the_libraries_are_absent() {
 	sed -nE '/lib(event|inih|http_parser|llhttp)/p' libraries | diff /dev/null -
 }
 
-a_temporary_broker_serves_the_python_example() {
-	local url=http://127.0.0.1:9194/topics/events
+a_temporary_broker_serves_the_python_library() {
 	unpack
 	logsupervisor --dev --gateway 127.0.0.1:9194 >dev.out &
 	broker=$!
 	await grep -qs '^Ctrl-C' dev.out
-	printf 'key\tone\nkey\ttwo\n' | timeout 120 python3 examples/records.py produce $url
-	python3 examples/records.py follow $url position >followed &
-	await grep -qs two followed
-	printf '0\t0\tone\n0\t1\ttwo\n' | diff - followed
-	kill $! $broker
+	run_python 9194 'events.append_batch(["one", "two"], key="key", timeout=60)'
+	run_python 9194 'events.consumer("printer", until="now").run(lambda record: print(record.data.decode()))' >consumed
+	printf 'one\ntwo\n' | diff - consumed
+	kill $broker
 	wait $broker
 }
 
@@ -45,7 +50,7 @@ the_configuration_in_start_keeps_records_across_a_restart() {
 	for record in one two; do
 		logsupervisor -f broker.ini 2>$record.log &
 		await grep -qs '^ready:' $record.log
-		printf 'key\t%s\n' $record | timeout 120 python3 examples/records.py produce http://127.0.0.1:9094/topics/events
+		run_python 9094 "events.append('$record', key='key', timeout=60)"
 		logbroker consume events >consumed
 		logbroker --control data/control.sock status --check
 		kill $!
@@ -62,7 +67,7 @@ the_tool_has_the_continuous_backup() {
 }
 
 check the_user_is_not_root_and_the_libraries_are_absent
-check a_temporary_broker_serves_the_python_example
+check a_temporary_broker_serves_the_python_library
 check the_configuration_in_start_keeps_records_across_a_restart
 check the_tool_has_the_continuous_backup
 finish

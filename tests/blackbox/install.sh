@@ -53,9 +53,6 @@ wanted() {
 644 $EXAMPLESDIR/produce.c
 644 $EXAMPLESDIR/follow.c
 644 $EXAMPLESDIR/relay.c
-644 $EXAMPLESDIR/records.py
-644 $EXAMPLESDIR/records.go
-644 $EXAMPLESDIR/records.mjs
 644 $EXAMPLESDIR/Worker.java
 644 $EXAMPLESDIR/from_kafka.py
 644 $EXAMPLESDIR/load_postgres.py

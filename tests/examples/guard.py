@@ -11,7 +11,7 @@ from manual import PAGES, TOP, Display, File, Source, list_displays, split_comma
 
 # Matches any sign that an example uses the broker.
 CLIENT = r"""\blogbroker\ (?:\S+\ )*?(?:produce|consume|replay|follow|tail|dump)\b | \blogbroker-(?:journal|kafka\ mirror)\b
-    | /topics\b | \brecords\.(?:py|go|mjs)\b | \b(?:python3?|node|socat|nc)\ """
+    | /topics\b | \b(?:python3?|node|socat|nc)\ """
 # Statements of a programming language.
 CODE = r"""\w\((?!\d\)).*\) | ^Exec | ^\s*(?:(?:import|from|require|package|\#include)\ |\#!) | <script | [;{]$"""
 # A command is a recipe if it has a loop, a job, a script in its arguments, or a pipe whose first command can fail.

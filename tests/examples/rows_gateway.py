@@ -98,7 +98,6 @@ def behind_nginx(row: Row) -> Row:
 
 
 NGINX_URL = "https://ann:secret@localhost"
-RECORDS_PY = File("client/examples/records.py")
 UNTIL = Row("until", Session(PAGE, "records?until=now"), OneShot(),
             expect(restart=ENDS, kill=ENDS, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=ENDS, restore=ENDS),
             needs=("curl",), timeout=5)
@@ -113,12 +112,6 @@ ROWS = [
         command="cat >app.log; sh example", needs=("curl",), timeout=5),
     UNTIL,
     behind_nginx(replace(UNTIL, edits={"localhost:9094/topics": f"{NGINX_URL}/topics"})),
-    behind_nginx(Row("produce", RECORDS_PY, Writer(line="{key}\t{record}\n"),
-                     expect(restart=REPEATS, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES),
-                     command=f"python3 example produce {NGINX_URL}/topics/events", timeout=40)),
-    behind_nginx(Row("follow", RECORDS_PY, Follower(),
-                     expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, retention=REPORTS, restore=ENDS),
-                     command=f"python3 example follow {NGINX_URL}/topics/events position", timeout=40)),
     Row("syslog-ng", Display(PAGE, "flow-control"), Writer(into="app.log", endless=True),
         expect(restart=REPEATS, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES),
         edits={"log {": "@version: 3.38\nlog {", "/var/log/": "./", "/var/lib/syslog-ng": "."},

@@ -4,7 +4,7 @@
     LOGBROKER_BUILD=DIR tests/examples/run.py [--keep] [--list] [--variants] [ROW | ROW:MISHAP | :MISHAP]...
     tests/examples/run.py guard
 
-ROW may be a pattern, as in 'records-*'. --keep keeps the directory of each case, with the files stdout, stderr and broker.err.
+ROW may be a pattern, as in 'java-*'. --keep keeps the directory of each case, with the files stdout, stderr and broker.err.
 
 An example survives a mishap, or ends with a message and a failing status. Silent loss, status 0 with work undone, spinning and
 waiting for ever fail, whatever the row expects. The rows are the lists ROWS in the files rows_*.py:

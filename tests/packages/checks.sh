@@ -124,7 +124,7 @@ the_static_libraries_have_only_plain_code() {
 }
 
 the_http_examples_are_installed_uncompressed() {
-	ls /usr/share/doc/logbroker/examples/records.{py,go,mjs}
+	ls /usr/share/doc/logbroker/examples/Worker.java
 }
 
 the_markdown_manual_is_beside_the_readme() {
