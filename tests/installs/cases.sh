@@ -15,7 +15,7 @@ system_python=$(python3 -c 'import sys; print(sys.executable)')
 declare -A cases_of=(
 	[python]='git wheel folder types own'
 	[node]='esm commonjs bundle folder types runtime own'
-	[go]='upgrade workspace released own'
+	[go]='upgrade workspace folder own'
 	[bun]=runtime
 	[deno]=runtime
 )
@@ -228,8 +228,8 @@ go_workspace() {
 	check_program go run ./mail
 }
 
-# The manual of 1.3.0 shows this way.
-go_released() {
+# client/go/README.md offers this way too.
+go_folder() {
 	go mod init project
 	cp -r "$shared/go" logbroker
 	go mod edit -require logbroker@v1.3.0 -replace logbroker=./logbroker

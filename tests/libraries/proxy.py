@@ -13,7 +13,7 @@ from urllib.parse import parse_qsl, urlsplit
 from case import HTTP_PORT
 
 NOT_STORED = {"Logbroker-Stored": "no"}
-FROM_GATEWAY = {"Logbroker-Version": "1.4.0"}
+FROM_GATEWAY = {"Logbroker-Version": "1.13.0"}
 RECORD_HEAD = struct.Struct(">iqIi")  # of the binary framing: partition, offset, CRC and size
 
 

@@ -71,15 +71,6 @@ def a_refusal_has_the_status_and_line_of_the_gateway(scene: Scene) -> None:
 
 
 @rule(0)
-def an_old_gateway_is_called_too_old(scene: Scene) -> None:
-    scene.proxy.otherwise = answer(400, text="framing: must be lines, nul, len32, jsonl or none")
-    errors = [scene.proxied.start("append_many", records=["a"], keys=["k"], timeout=PATIENCE).fails("Refused", saying="too old")]
-    scene.proxy.otherwise = answer(400, text="unknown parameter 'limit'; a GET takes offset, live and others")
-    errors.append(scene.proxied.follow().start("next").fails("Refused", saying="too old"))
-    check(all("1.3.0" in error.message for error in errors), "the message does not name 1.3.0")
-
-
-@rule(0)
 def closing_a_topic_frees_its_connections(scene: Scene) -> None:
     scene.proxied.do("append", record="a")
     scene.proxied.read_all()

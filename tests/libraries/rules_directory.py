@@ -286,10 +286,20 @@ def numbered_files_without_a_topic_are_an_error(scene: Scene) -> None:
 def a_person_may_write_a_number_into_a_file(scene: Scene) -> None:
     scene.fill(["a", "bad", "c"])
     Job(scene.topic, fail_on="bad").run.fails("Function")
-    marked = ["\ufeff2\r\n".encode(encoding) for encoding in ("utf-8", "utf-16-le", "utf-16-be")]
-    for content in b"2\n", b"2", b"%020d\n" % 2, b"\n \t2 " + b"a remark " * 20, *marked:
+    for content in b"2\n", b"2", b"%020d\n" % 2, b"\n \t2 " + b"a remark " * 20, "\ufeff2\r\n".encode():
         FILE.write_bytes(content)
         same((catch_up(scene.topic), read_save(0)), (["c"], 3), f"the records and the save after {content[:12]!r}")
+
+
+@rule(49, partitions=1)
+def a_number_in_utf_16_is_refused_and_kept(scene: Scene) -> None:
+    scene.fill(["a", "bad", "c"])
+    Job(scene.topic, fail_on="bad").run.fails("Function")
+    for encoding in "utf-16-le", "utf-16-be":
+        content = "\ufeff2\r\n".encode(encoding)
+        FILE.write_bytes(content)
+        Job(scene.topic, until="now").run.fails("Error", saying=f"{FILE} has no offset; restore it")
+        same(FILE.read_bytes(), content, "the file")
 
 
 @rule(49, partitions=1)

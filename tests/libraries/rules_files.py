@@ -86,9 +86,18 @@ def root_changes_no_file_through_a_link_beside_the_position(scene: Scene) -> Non
 def a_byte_order_mark_is_ignored(scene: Scene) -> None:
     prepare(scene)
     handle_record(scene.topic)
-    for offset, encoding in enumerate(["utf-8", "utf-16-le", "utf-16-be"], 1):
-        FILE.write_text(f"\ufeff{FILE.read_text()}", encoding)
-        same(handle_record(scene.topic), offset, f"the offset with {encoding}")
+    FILE.write_text(f"\ufeff{FILE.read_text()}", "utf-8")
+    same(handle_record(scene.topic), 1, "the offset")
+
+
+@rule(28)
+def a_file_in_utf_16_is_refused_and_kept(scene: Scene) -> None:
+    prepare(scene)
+    for encoding in "utf-16-le", "utf-16-be":
+        content = "\ufeff0:1\r\n".encode(encoding)
+        FILE.write_bytes(content)
+        scene.topic.follow(file=str(FILE)).start("next").fails("Error", saying=f"{FILE} is empty or damaged; restore it")
+        same(FILE.read_bytes(), content, "the file")
 
 
 @rule(28)

@@ -1,4 +1,4 @@
-"""Rule 55, for the repaired topic of tests/kit/gaps.sh. compat.sh also runs these rows with the libraries of 1.11.0."""
+"""Rule 55, for the repaired topic of tests/kit/gaps.sh."""
 
 import re
 

@@ -53,15 +53,6 @@ def the_404_of_the_gateway_is_always_refused(scene: Scene) -> None:
 
 
 @rule(27)
-def the_404_of_a_gateway_without_its_header_is_known_by_its_text(scene: Scene) -> None:
-    scene.proxied.do("append", record="a")
-    for text in "unknown topic 'events'; GET /topics lists the topics", "topic 'events' has no partition 7; its last is 3":
-        scene.proxy.otherwise = answer(404, text=text)
-        for call in scene.proxied.read(timeout=PATIENCE).start("take"), scene.proxied.follow().start("next"):
-            call.fails("Refused", status=404, saying=text)
-
-
-@rule(27)
 def statuses_520_to_530_count_like_502(scene: Scene) -> None:
     for status in 520, 530:
         scene.proxy.script = [answer(status, NOT_STORED), store_and(answer(status))]

@@ -107,16 +107,6 @@ test("destroying a stream stops its idle follower", async (t) => {
 	}
 });
 
-test("a position file may be in UTF-16", async (t) => {
-	const topic = new Topic((await serveGateway(t)).url), file = `${makeDirectory(t)}/pos`, text = "\ufeffstart\r\n";
-	for (const bytes of [Buffer.from(text, "utf16le"), Buffer.from(text, "utf16le").swap16()]) {
-		fs.writeFileSync(file, bytes);
-		const loop = topic.follow({ file })[Symbol.asyncIterator]();
-		assert.equal((await loop.next()).value.position, "end");
-		await loop.return();
-	}
-});
-
 test("a signal ends a read in the middle of a page", async (t) => {
 	const ends = '{"partitions":[{"partition":0,"watermark":2}]}', controller = new AbortController();
 	const page = makePage([0, 1]);

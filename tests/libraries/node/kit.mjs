@@ -40,7 +40,7 @@ export async function serveGateway(test) {
 		if (request.method === "POST")
 			response.writeHead(204, { "Logbroker-Partition": 0, "Logbroker-First-Offset": frames.length - 1 }).end();
 		else if (!request.url.includes("/records")) // A first start then cannot count the records, and does not warn.
-			response.writeHead(404, { "Logbroker-Version": "1.3.0" }).end();
+			response.writeHead(404, { "Logbroker-Version": "1.13.0" }).end();
 		else if (request.url.includes("limit=0"))
 			response.writeHead(200, { "Stream-Next-Offset": "start" }).end();
 		else if (request.url.includes("offset=start"))
