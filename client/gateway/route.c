@@ -156,7 +156,6 @@ check_access(struct exchange *exchange)
 	if (query->topic[0] == '\0')
 		return true;
 	if (topic == NULL)
-		/* Released libraries match this text; see HACKING. */
 		return REFUSE(404, "unknown topic '%s'; GET /topics lists the topics, which are set in broker.ini", query->topic);
 	if (access_allows(writes ? &topic->allow_write : &topic->allow_read, peer) ||
 	    (lists && access_allows(&topic->allow_write, peer)))

@@ -61,16 +61,18 @@ END_TEST
 
 static const struct {
 	const char *lines, *warning;
-} units[] = {
+} doubts[] = {
 	{ "[log]\nretention_bytes = 10\n", "retention_bytes: '10' has no unit" },
 	{ "[topic t]\nretention_bytes = 1023\n", "retention_bytes: '1023' has no unit" },
 	{ "[topic t]\nretention_age = 6m\n", "retention_age: '6min' .* m means minutes" },
+	{ "[gateway]\nignore_parameters = _, limit\n", "ignore_parameters: '_, limit' cannot switch off .*remove these names" },
 	{ "[log]\nretention_bytes = 10B\nretention_age = 6min\n[topic t]\nretention_bytes = 1024\n", NULL },
+	{ "[gateway]\nignore_parameters = _, limits\n", NULL },
 };
 
-START_TEST(check_reload_and_start_warn_of_a_doubtful_unit_until_it_is_corrected)
+START_TEST(check_reload_and_start_warn_of_a_doubtful_value_until_it_is_corrected)
 {
-	const char *warning = units[_i].warning != NULL ? units[_i].warning : "means";
+	const char *warning = doubts[_i].warning != NULL ? doubts[_i].warning : "\\(means\\|cannot switch\\)";
 
 	broker_prepare(&broker, NULL);
 	snprintf(command, sizeof(command), "sed -i '/^.log.$/d' broker.ini; cp broker.ini good; printf '%s' | cat good - >new\n"
@@ -79,7 +81,7 @@ START_TEST(check_reload_and_start_warn_of_a_doubtful_unit_until_it_is_corrected)
 	    "logsupervisor -f broker.ini 2>out & trap 'kill $!; wait $!' EXIT\n"
 	    "until grep -q ready: out; do kill -0 $!; sleep 0.05; done; expect $count; mv out log\n"
 	    "cp good broker.ini; logbroker reload >out; expect 0; cp new broker.ini; logbroker reload >out; expect $count",
-	    units[_i].lines, warning, units[_i].warning != NULL);
+	    doubts[_i].lines, warning, doubts[_i].warning != NULL);
 	admin_run(&broker, command);
 	broker_end(&broker);
 }
@@ -346,8 +348,8 @@ main(void)
 	tcase_add_loop_test(tests, a_check_warns_once_of_a_segment_above_the_retention_limit, 0,
 	    sizeof(limits) / sizeof(limits[0]));
 	tcase_add_test(tests, start_and_reload_warn_of_a_segment_above_the_retention_limit);
-	tcase_add_loop_test(tests, check_reload_and_start_warn_of_a_doubtful_unit_until_it_is_corrected, 0,
-	    sizeof(units) / sizeof(units[0]));
+	tcase_add_loop_test(tests, check_reload_and_start_warn_of_a_doubtful_value_until_it_is_corrected, 0,
+	    sizeof(doubts) / sizeof(doubts[0]));
 	tcase_add_loop_test(tests, a_check_warns_of_limits_above_the_disk_and_proposes_one_that_passes, 0,
 	    sizeof(disks) / sizeof(disks[0]));
 	tcase_add_test(tests, start_and_reload_warn_of_limits_above_the_disk_also_for_pending_partitions);

@@ -602,9 +602,9 @@ END_TEST
  */
 #define REFUSAL(code) .raw = "\0\0\0\6\0\0\0\3\0" code, .raw_bytes = 10
 
-/* An old broker; a lost answer; an unknown error; OFFSET_MISMATCH, after which METADATA fails or is never answered. */
+/* A broker without expect; a lost answer; an unknown error; OFFSET_MISMATCH, after which METADATA fails or is never answered. */
 static const struct { struct fake_faults faults; int status; const char *text; } failings[] = {
-	{ { .raw = NULL }, 501, "too old for expect, or is logbroker-kafka serve --shared" },
+	{ { .raw = NULL }, 501, "does not support expect, or is logbroker-kafka serve --shared" },
 	{ { .raw = "" }, 502, "repeat it until offset 5 has a record" },
 	{ { REFUSAL("\x63") }, 502, "repeat it until offset 5 has a record" },
 	{ { REFUSAL("\x08") }, 409, "offset 5; nothing was stored" },

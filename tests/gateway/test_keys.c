@@ -188,15 +188,6 @@ START_TEST(a_record_of_exactly_the_limit_is_stored)
 }
 END_TEST
 
-START_TEST(key_delim_in_ignore_parameters_stays_ignored)
-{
-	start_empty(&(struct broker_config){ .gateway = "ignore_parameters = key_delim\n", .in_memory = true });
-	web_expect_answer("POST /topics/t?key_delim=:", NULL, "a:1", 204, "Logbroker-First-Offset");
-	ck_assert_str_eq(expect_request("GET /topics/t/0", 200), "a:1\n");
-	end_test();
-}
-END_TEST
-
 /* ---- memory ---- */
 
 static const struct broker_config thousand = { .gateway = "buffer_bytes = 64MiB\n", .topics = "t = 1000\n", .in_memory = true };
@@ -604,7 +595,6 @@ main(void)
 	tcase_add_test(bodies, a_bad_body_stores_nothing_and_the_answer_names_the_place);
 	tcase_add_test(bodies, a_share_is_split_into_batches_and_a_large_record_is_refused);
 	tcase_add_test(bodies, a_record_of_exactly_the_limit_is_stored);
-	tcase_add_test(bodies, key_delim_in_ignore_parameters_stays_ignored);
 	tcase_add_loop_test(bodies, a_million_records_for_1000_partitions_stay_within_the_budget, 0, 2);
 	tcase_add_loop_test(bodies, a_crowd_of_posts_for_many_partitions_stays_within_the_budget, 0, 2);
 	tcase_add_test(retries, retries_store_nothing_while_a_partition_is_closed);

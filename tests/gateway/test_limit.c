@@ -57,11 +57,11 @@ START_TEST(each_request_gets_its_answer)
 }
 END_TEST
 
-START_TEST(a_broker_ini_that_ignores_the_name_still_does)
+START_TEST(ignore_parameters_cannot_switch_the_limit_off)
 {
 	start_filled(&(struct broker_config){ .gateway = "ignore_parameters = limit\n", .topics = "t = 3\n", .in_memory = true });
-	ck_assert_str_eq(read_topic("limit=1&partitions=2", 200), "c0\nc1\n");
-	ck_assert_str_eq(read_topic("limit=x&partitions=2&until=now", 200), "c0\nc1\n");
+	ck_assert_str_eq(read_topic("limit=1&partitions=2", 200), "c0\n");
+	read_topic("limit=x&partitions=2", 400);
 	end_test();
 }
 END_TEST
@@ -223,7 +223,7 @@ main(void)
 	TCase *limit = unit_add_case(suite, "limit", 120);
 
 	tcase_add_test(limit, each_request_gets_its_answer);
-	tcase_add_test(limit, a_broker_ini_that_ignores_the_name_still_does);
+	tcase_add_test(limit, ignore_parameters_cannot_switch_the_limit_off);
 	tcase_add_loop_test(limit, limit_0_gives_a_start_that_later_records_do_not_move, 0, sizeof(starts) / sizeof(starts[0]));
 	tcase_add_test(limit, the_partitions_take_turns);
 	tcase_add_test(limit, a_read_asks_only_the_partitions_that_it_needs);

@@ -160,14 +160,13 @@ START_TEST(a_binary_record_has_its_place_and_fingerprint)
 }
 END_TEST
 
-START_TEST(a_readers_name_is_checked_unless_it_is_ignored)
+START_TEST(a_readers_name_is_checked)
 {
-	start_filled(&(struct broker_config){ .gateway = _i ? "ignore_parameters = reader\n" : "", .topics = "t = 3\n",
-	    .in_memory = true });
+	start_filled(&three);
 	read_topic(format_text("reader=%s", make_record('a', 32)), 200);
-	read_topic(format_text("reader=%s", make_record('a', 33)), _i ? 200 : 400);
-	read_topic("reader=a%20b", _i ? 200 : 400);
-	read_topic("reader=", _i ? 200 : 400);
+	read_topic(format_text("reader=%s", make_record('a', 33)), 400);
+	read_topic("reader=a%20b", 400);
+	read_topic("reader=", 400);
 	end_test();
 }
 END_TEST
@@ -183,6 +182,6 @@ main(void)
 	tcase_add_test(offsets, offsets_gives_the_position_of_each_kind_of_read);
 	tcase_add_test(offsets, the_place_of_a_closed_partition_is_a_time);
 	tcase_add_test(offsets, a_binary_record_has_its_place_and_fingerprint);
-	tcase_add_loop_test(offsets, a_readers_name_is_checked_unless_it_is_ignored, 0, 2);
+	tcase_add_test(offsets, a_readers_name_is_checked);
 	return broker_main(suite);
 }

@@ -82,15 +82,6 @@ START_TEST(only_a_download_that_resumes_is_refused)
 }
 END_TEST
 
-START_TEST(a_broker_ini_that_ignores_the_names_still_does)
-{
-	start_filled(&(struct broker_config){ .gateway = "ignore_parameters = until on_gap\n", .topics = "t = 3\n",
-	    .in_memory = true });
-	ck_assert_str_eq(read_topic("until=2001-01-01&on_gap=x&partitions=2", 200), "c0\nc1\n");
-	end_test();
-}
-END_TEST
-
 static bool
 has_passed_ms(void *moment_ms)
 {
@@ -364,7 +355,6 @@ main(void)
 	tcase_add_test(range, each_request_gets_its_answer);
 	tcase_add_test(range, an_array_spans_the_partitions_and_the_connection_stays);
 	tcase_add_test(range, only_a_download_that_resumes_is_refused);
-	tcase_add_test(range, a_broker_ini_that_ignores_the_names_still_does);
 	tcase_add_test(range, a_time_ends_the_range_and_the_position_never_goes_back);
 	tcase_add_test(range, a_record_from_just_before_the_time_is_included);
 	tcase_add_test(range, the_position_of_a_range_notices_a_different_log);

@@ -277,7 +277,6 @@ static const struct { const char *query; int bytes, version; } choices[] = {
 	{ "expect=0", SMALL, CONDITIONAL },
 };
 
-/* 1.5.0 opens two links as well. */
 START_TEST(only_a_small_append_without_a_condition_shares)
 {
 	start_tapped(NULL);
@@ -490,7 +489,7 @@ check_isolation(enum wait wait, bool is_durable, int clients)
 		ck_assert(post->partition == 1 || wire_silent(post->fd, 0));
 	ck_assert_int_eq(tap.declines > 0, wait >= FULL_ROLL);
 	ck_assert_int_ge(tap.sent[SHARED], 2L * FEW);
-	/* 1.5.0 opens a link for METADATA, and one for each partition and ack. */
+	/* Without sharing, the gateway opens a link for METADATA, and one for each partition and ack. */
 	ck_assert_int_le(tap.links, clients == FEW ? 4 : 5);
 	end_tapped();
 }
