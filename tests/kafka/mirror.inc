@@ -4,4 +4,3 @@ EXTRA_DIST += tests/kafka/mirror_kit.sh
 if HAVE_KAFKA
 suites += tests/kafka/mirror_origin
 endif
-%C%_logbroker_kafka_LDFLAGS += -Wl,--wrap=lb_connection_times

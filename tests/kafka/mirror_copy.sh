@@ -154,8 +154,8 @@ consume_copy() {
 	logbroker consume --times -b "$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' serve.err)" t
 }
 
-# Leaves the records with their times in "before" and "after". One batch is lost, so the mirror goes back and dates it again.
-copy_old_records() {
+# One batch is lost, so the mirror goes back and dates it again.
+old_records_keep_their_times() {
 	local age
 	shift_clock $((-30 * 86400))
 	start_both 1
@@ -170,18 +170,7 @@ copy_old_records() {
 	await_copy
 	grep -q 'looking up' mirror.err
 	consume_copy >after
-}
-
-old_records_keep_their_times() {
-	copy_old_records
 	diff before after
-}
-
-# The limit is 2 s and a thousandth of 30 days.
-an_old_broker_gives_times_that_are_a_little_late() {
-	MOCK_OLD_BROKER=1 copy_old_records
-	paste <(cut -f 1 before | date -f - +%s) <(cut -f 1 after | date -f - +%s) |
-	    awk '$2 < $1 - 1 || $2 > $1 + 2595 { print "times differ:", $0; bad = 1 } END { exit bad || NR != 18 }'
 }
 
 # A rebuilt index has only its segment's modification time, which is today here. Kafka's search would stop at such a timestamp,
@@ -207,7 +196,6 @@ an_undated_record_is_no_newer_than_the_next_dated_one() {
 
 check_together old_records_keep_their_times
 check_together an_undated_record_is_no_newer_than_the_next_dated_one
-check_together an_old_broker_gives_times_that_are_a_little_late
 check_together a_killed_mirror_continues_at_kafkas_end crc32c
 check_together a_killed_mirror_continues_at_kafkas_end plain
 check_together an_unflushed_tail_is_reported_and_not_copied

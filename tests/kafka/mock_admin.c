@@ -3,7 +3,7 @@
  *
  * A topic exists if the file $MOCK_TOPICS/NAME does. Its KEY=VALUE lines are its settings; the last one wins, and
  * start.PARTITION records a DeleteRecords. Without MOCK_TOPICS every topic exists. flush.messages is 1 by default.
- * With MOCK_OLD_BROKER, the broker seems to lack TIMES. With MOCK_LOG_SEEKS, each seek is logged.
+ * With MOCK_LOG_SEEKS, each seek is logged.
  */
 #include <sys/file.h>
 
@@ -13,8 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-#include <logbroker.h>
 
 #include "client/kafka/admin.h"
 
@@ -27,8 +25,6 @@ __typeof__(rd_kafka_destroy) real_destroy __asm__("__real_rd_kafka_destroy");
 __typeof__(rd_kafka_destroy) wrap_destroy __asm__("__wrap_rd_kafka_destroy");
 __typeof__(rd_kafka_seek) real_seek __asm__("__real_rd_kafka_seek");
 __typeof__(rd_kafka_seek) wrap_seek __asm__("__wrap_rd_kafka_seek");
-__typeof__(lb_connection_times) real_times __asm__("__real_lb_connection_times");
-__typeof__(lb_connection_times) wrap_times __asm__("__wrap_lb_connection_times");
 
 static FILE *
 open_file(const char *name, const char *mode)
@@ -157,14 +153,4 @@ wrap_seek(rd_kafka_topic_t *topic, int32_t partition, int64_t offset, int timeou
 	if (getenv("MOCK_LOG_SEEKS") != NULL)
 		warnx("seek to %" PRId64, offset);
 	return real_seek(topic, partition, offset, timeout_ms);
-}
-
-enum lb_code
-wrap_times(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset, int32_t max_marks,
-    struct lb_times *times, struct lb_time_mark *marks, struct lb_error *error)
-{
-	if (getenv("MOCK_OLD_BROKER") == NULL)
-		return real_times(connection, topic, partition, offset, max_marks, times, marks, error);
-	*error = (struct lb_error){ .code = LB_UNSUPPORTED_VERSION };
-	return error->code;
 }

@@ -19,8 +19,9 @@ static struct loop_job job;
 static struct waiters waiters = TAILQ_HEAD_INITIALIZER(waiters);
 
 /*
- * A mirror that bisects gives one timestamp to a run of records. It can be late by 2 s and a thousandth of their age. So the
- * first run after `time_ms` is included if it may be that late. Without its timestamp, all records that may be late are included.
+ * Kafka may hold runs of records that a mirror up to 1.13.0 has dated by bisection. The timestamp of a run can be late by 2 s and
+ * a thousandth of its age. So the first run after `time_ms` is included if it may be that late. Without its timestamp, all records
+ * that may be late are included.
  */
 static rd_kafka_resp_err_t
 find_upper(const struct served_partition *partition, int64_t time_ms, int64_t age_ms, int64_t *upper)
