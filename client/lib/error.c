@@ -84,7 +84,7 @@ meaning(int code)
 	case LB_RECORD_TOO_LARGE:
 		return "a record is larger than a segment or an answer can hold, or exceeds max_frame_bytes; send smaller ones";
 	case LB_UNSUPPORTED_VERSION:
-		return "the broker does not know this request in this version; it may be older than this library";
+		return "the broker does not support this request in this version";
 	case LB_CORRUPT_REQUEST:
 		return "the broker could not parse the request; report this as a bug";
 	case LB_STORAGE_FAILURE:

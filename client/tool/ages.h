@@ -21,7 +21,7 @@ struct ages {
 	struct ages_record *records;
 	size_t count, capacity;
 	int result;			/* the exit code of the last failure */
-	bool unsupported;		/* the broker is too old */
+	bool unsupported;		/* the broker does not support TIMES */
 	bool stuck;			/* a request on the connection got no answer */
 	size_t unanswered;
 	const struct ages_record *reported;	/* the last refusal */

@@ -304,7 +304,7 @@ load_position(void *context, const char *topic, int32_t partition)
 
 	(void)topic;
 	verb_end_lookup();
-	/* An older broker must fail before a position moves, and also for an empty topic. */
+	/* A broker without TIMES must fail before a position moves, and also for an empty topic. */
 	if (!consume->selection_valid && consume->options->times && !timestamps_check_broker(&consume->timestamps, partition)) {
 		consume->result = consume->timestamps.result;
 		return -2;

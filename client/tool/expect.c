@@ -166,7 +166,7 @@ report_outcome(struct expect *expect)
 		    ", then check if that record is yours", options->operands[0], options->partition, options->expected_offset);
 	else
 		tool_say("nothing was written%s", code == LB_UNSUPPORTED_VERSION ?
-		    "; --expect needs a newer broker, or logbroker-kafka serve without --shared" :
+		    "; the broker does not support --expect" :
 		    code == LB_RECORD_TOO_LARGE ?
 		    "; with --expect, the whole input must fit 8 MiB and the broker's max_frame_bytes" : "");
 	return result;

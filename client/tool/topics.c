@@ -191,7 +191,7 @@ print_members(struct topics *topics, const struct lb_topic_metadata *topic,
 		    partition->high_watermark - partition->log_start_offset);
 	if (partition->group >= 0)
 		output_print(output, ",\"group\":%d", partition->group);
-	/* An older broker reports neither. */
+	/* A broker without METADATA 3 reports neither. */
 	if (durable_end >= 0 || status != LB_PARTITION_OPEN)
 		output_print(output, ",\"status\":\"%s\"", status_name(status));
 	if (durable_end >= 0)

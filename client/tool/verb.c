@@ -147,7 +147,7 @@ void
 verb_report_times_failure(const struct options *options, const struct lb_error *error)
 {
 	if (error->code == LB_UNSUPPORTED_VERSION)
-		tool_say("the broker at %s is too old for --times (%s); upgrade it, or leave out --times", options->address,
+		tool_say("the broker at %s does not support --times (%s); leave that option out", options->address,
 		    lb_code_name(error->code));
 	else
 		verb_report_failure(options, error);

@@ -1,5 +1,5 @@
 #!/bin/bash
-# logbroker produce --expect against a real broker. test_tool_expect.c has the lost answers and older brokers.
+# logbroker produce --expect against a real broker. test_tool_expect.c has the lost answers and brokers that refuse.
 # shellcheck disable=SC2317 # check calls the functions
 set -u
 srcdir=$(realpath "${srcdir:-.}")

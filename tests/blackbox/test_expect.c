@@ -216,7 +216,7 @@ append_to_fake(struct fake_faults faults)
 	return code;
 }
 
-START_TEST(an_older_broker_refuses_and_gets_no_plain_batch_instead)
+START_TEST(a_broker_that_refuses_gets_no_plain_batch_instead)
 {
 	ck_assert_int_eq(append_to_fake((struct fake_faults){ 0 }), LB_UNSUPPORTED_VERSION);
 }
@@ -245,7 +245,7 @@ main(void)
 	tcase_add_loop_test(wire, records_that_are_not_visible_yet_count, 0, 2);
 	tcase_add_test(library, the_library_appends_plain_and_submitted);
 	tcase_add_test(library, the_codec_writes_version_2);
-	tcase_add_test(library, an_older_broker_refuses_and_gets_no_plain_batch_instead);
+	tcase_add_test(library, a_broker_that_refuses_gets_no_plain_batch_instead);
 	tcase_add_test(library, an_acknowledgement_of_another_offset_is_no_success);
 	return broker_main(all);
 }

@@ -23,8 +23,7 @@ static const struct {
 	    "answered UNKNOWN_TOPIC_OR_PARTITION: unknown topic or partition; add it to broker.ini and restart the broker" },
 	{ LB_RECORD_TOO_LARGE,
 	    "answered RECORD_TOO_LARGE: a record is larger than a segment or an answer can hold, or exceeds max_frame_bytes; send smaller ones" },
-	{ LB_UNSUPPORTED_VERSION, "answered UNSUPPORTED_VERSION: the broker does not know this request in this version; "
-	    "it may be older than this library" },
+	{ LB_UNSUPPORTED_VERSION, "answered UNSUPPORTED_VERSION: the broker does not support this request in this version" },
 	{ LB_CORRUPT_REQUEST, "answered CORRUPT_REQUEST: the broker could not parse the request; report this as a bug" },
 	{ LB_STORAGE_FAILURE, "answered STORAGE_FAILURE: the broker could not write or read its files; its log says why" },
 	{ 77, "answered error 77: this library does not know that error; it may be older than the broker" },

@@ -414,6 +414,28 @@ START_TEST(exit_1_and_4_not_a_control_socket)
 }
 END_TEST
 
+START_TEST(exit_3_the_broker_lacks_the_command)
+{
+	static const char *const commands[] = { "reload --strict", "status --check", "clients" };
+	static const char answer[] = "HTTP/1.1 404 Not Found\r\n\r\nno such page\n";
+	char request[1024];
+	int fd = bind_control(), client;
+
+	ck_assert_int_eq(listen(fd, 1), 0);
+	begin_tool(&run, commands[_i]);
+	client = accept(fd, NULL, NULL);
+	ck_assert_int_gt(recv(client, request, sizeof(request), 0), 0);
+	ck_assert_int_eq(wire_send(client, answer, strlen(answer)), 0);
+	close(client);
+	run_end(&run);
+	ck_assert_int_eq(run.code, 3);
+	ck_assert_str_eq(run.err,
+	    "logbroker: the running broker does not support this command; after an upgrade, restart the service\n");
+	close(fd);
+	end_without_broker();
+}
+END_TEST
+
 START_TEST(exit_2_wrong_usage)
 {
 	static const struct {
@@ -862,6 +884,7 @@ main(void)
 	tcase_add_test(tcase, exit_4_nobody_there);
 	tcase_add_test(tcase, exit_4_a_socket_that_was_left);
 	tcase_add_test(tcase, exit_1_and_4_not_a_control_socket);
+	tcase_add_loop_test(tcase, exit_3_the_broker_lacks_the_command, 0, 3);
 	tcase_add_test(tcase, exit_2_wrong_usage);
 	tcase_add_test(tcase, help_of_the_verbs);
 

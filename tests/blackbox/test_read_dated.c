@@ -275,13 +275,13 @@ START_TEST(a_signal_or_the_timeout_ends_the_wait_for_times)
 }
 END_TEST
 
-START_TEST(an_older_broker_fails_also_for_an_empty_topic)
+START_TEST(a_broker_without_times_fails_also_for_an_empty_topic)
 {
 	static struct fake fake;
 
 	fake_start(&fake, 3, true);
 	run_tool(&run, fake.address, _i == 0 ? "consume t --times" : "follow t --times", "", 0);
-	ck_assert_msg(run.code == 3 && strstr(run.err, "too old for --times") != NULL, "exit %d, %s", run.code, run.err);
+	ck_assert_msg(run.code == 3 && strstr(run.err, "does not support --times") != NULL, "exit %d, %s", run.code, run.err);
 	ck_assert_ptr_eq(strchr(run.err, '\n'), run.err + run.err_bytes - 1);
 	fake_stop(&fake);
 }
@@ -298,6 +298,6 @@ main(void)
 	tcase_add_test(tests, each_framing_shows_the_time_or_is_refused);
 	tcase_add_test(tests, a_follower_waits_for_the_times_during_an_outage);
 	tcase_add_loop_test(tests, a_signal_or_the_timeout_ends_the_wait_for_times, 0, 2);
-	tcase_add_loop_test(tests, an_older_broker_fails_also_for_an_empty_topic, 0, 2);
+	tcase_add_loop_test(tests, a_broker_without_times_fails_also_for_an_empty_topic, 0, 2);
 	return broker_main(suite);
 }

@@ -301,14 +301,14 @@ START_TEST(a_connection_asks_for_gaps)
 }
 END_TEST
 
-START_TEST(an_older_broker_fails_at_the_start)
+START_TEST(a_broker_without_find_fails_at_the_start)
 {
 	static struct fake fake;
 
 	fake_start(&fake, 1, true);
 	snprintf(address, sizeof(address), "%s", fake.address);
-	check_command("consume t --since 1h", 3, "", "too old to read by time");
-	check_command("follow t --until 2999-01-01", 3, "", "too old to read by time");
+	check_command("consume t --since 1h", 3, "", "does not support reading by time");
+	check_command("follow t --until 2999-01-01", 3, "", "does not support reading by time");
 	fake_stop(&fake);
 }
 END_TEST
@@ -327,6 +327,6 @@ main(void)
 	tcase_add_test(tests, a_replacement_under_load_loses_no_mark);
 	tcase_add_test(tests, a_connection_finds_offsets);
 	tcase_add_test(tests, a_connection_asks_for_gaps);
-	tcase_add_test(tests, an_older_broker_fails_at_the_start);
+	tcase_add_test(tests, a_broker_without_find_fails_at_the_start);
 	return broker_main(suite);
 }

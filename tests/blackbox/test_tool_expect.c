@@ -22,9 +22,9 @@ static const struct {
 	{ { .produce_error = LB_STORAGE_FAILURE, .produce_error_at = 1 }, 3, 1, "the outcome is unknown" },
 	{ { .produce_error = 99, .produce_error_at = 1 }, 3, 1, "the outcome is unknown" },
 	{ { .produce_error = LB_UNSUPPORTED_VERSION, .produce_error_at = 1 }, 3, 1,
-	    "nothing was written; --expect needs a newer broker, or logbroker-kafka serve without --shared" },
+	    "nothing was written; the broker does not support --expect" },
 	{ { .produce_error = LB_UNSUPPORTED_VERSION, .produce_error_at = 1 }, 3, 1,
-	    "it may be older than this library, or be logbroker-kafka serve --shared" },
+	    "in this version; it may be logbroker-kafka serve --shared" },
 	{ { .produce_error = LB_OFFSET_MISMATCH, .produce_error_at = 1 }, 11, 1, "the end is now 0, but" },
 	{ { .metadata_error = LB_ACCESS_DENIED }, 3, 0, "ACCESS_DENIED" },
 };

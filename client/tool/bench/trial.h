@@ -18,7 +18,7 @@ struct trial_source {
 	SLIST_ENTRY(trial_source) link;
 };
 
-/* Whether the topic answers ack written, and shows records, only after their flush. An old broker does not reveal it. */
+/* Whether the topic answers ack written, and shows records, only after their flush. Not every broker reveals it. */
 enum trial_visibility { TRIAL_UNKNOWN, TRIAL_WRITTEN, TRIAL_DURABLE };
 
 struct trial {
