@@ -49,7 +49,7 @@ struct row {
 	struct roster_peer peer;
 };
 
-_Static_assert(sizeof(struct row) == 128, "during an upgrade, processes of two releases share the rows");
+_Static_assert(sizeof(struct row) == 128, "a row fills two cache lines");
 
 struct table {
 	uint32_t row_count;		/* a multiple of 2 * WORD_BITS; row 0 is never used */

@@ -36,7 +36,7 @@ struct report {
 enum { REPORT_WHY_BYTES = 160 };
 
 struct report_error {
-	bool version;		/* not malformed: of another version */
+	bool version;		/* not malformed: of another release */
 	char why[REPORT_WHY_BYTES];
 };
 

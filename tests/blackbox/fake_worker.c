@@ -91,9 +91,9 @@ say_raw(const void *bytes, size_t size)
 }
 
 static void
-say_hello(uint32_t messages, uint32_t boards)
+say_hello(struct release release)
 {
-	struct message_hello hello = { messages, boards };
+	struct message_hello hello = { release };
 
 	say(MESSAGE_HELLO, &hello, sizeof(hello));
 }
@@ -298,7 +298,7 @@ send_bad(int fd, char kind)
 		say_with(MESSAGE_CONNECTION, &head, sizeof(head), 1, copy, -1);
 		break;
 	case 'h':
-		say_hello(MESSAGE_VERSION, BOARD_VERSION);
+		say_hello(release_own);
 		break;
 	case 'S':
 		say_serving(partitions, 0);
@@ -638,11 +638,7 @@ main(void)
 		for (;;)
 			pause();
 	if (strcmp(how, "version") == 0)
-		say_hello(MESSAGE_VERSION + 1, BOARD_VERSION);
-	else if (strcmp(how, "older") == 0)
-		say_hello(MESSAGE_VERSION - 1, BOARD_VERSION);
-	else if (strcmp(how, "board") == 0)
-		say_hello(MESSAGE_VERSION, BOARD_VERSION + 1);
+		say_hello((struct release){ "0.0.0" });
 	else if (strcmp(how, "badhello") == 0)
 		say(MESSAGE_HELLO, "1234", 4);
 	else if (strcmp(how, "first") == 0)
@@ -650,7 +646,7 @@ main(void)
 	else if (strcmp(how, "early") == 0)
 		say(MESSAGE_PREPARED, &(struct message_prepared){ 0 }, sizeof(struct message_prepared));
 	else
-		say_hello(MESSAGE_VERSION, BOARD_VERSION);
+		say_hello(release_own);
 	read_setup(how);
 	read_start();
 	map_board();

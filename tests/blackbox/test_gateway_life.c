@@ -1,6 +1,4 @@
-/* How the supervisor starts, watches and stops loggateway. dev.sh tests --dev. */
-#include <fcntl.h>
-#include <limits.h>
+/* How the supervisor starts, watches and stops loggateway. dev.sh tests --dev, and other_release.sh an upgrade. */
 #include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -8,14 +6,10 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/channel.h"
-#include "common/gateway.h"
 #include "tests/kit/admin.h"
 #include "tests/kit/clockhold.h"
-#include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
 
 static void
@@ -199,58 +193,6 @@ START_TEST(the_gateway_ends_with_a_killed_supervisor)
 }
 END_TEST
 
-/* Starts loggateway with the descriptors that a supervisor passes, except the roster. */
-static pid_t
-start_supervised(int channel_end, int errors)
-{
-	static const struct gateway_board board;
-	int from[] = { errors, channel_end, run_file(&board, sizeof(board)), socket(AF_UNIX, SOCK_STREAM, 0) };
-	const int to[] = { STDERR_FILENO, GATEWAY_CHANNEL_FD, GATEWAY_BOARD_FD, GATEWAY_FIRST_LISTENER_FD };
-	char program[PATH_MAX];
-	pid_t pid;
-
-	ck_assert_int_eq(bind(from[3], &(struct sockaddr){ .sa_family = AF_UNIX }, sizeof(sa_family_t)), 0);
-	ck_assert_int_eq(listen(from[3], 1), 0);
-	broker_build_path("loggateway", program, sizeof(program));
-	pid = fork();
-	ck_assert_int_ge(pid, 0);
-	if (pid > 0)
-		return pid;
-	for (int i = 0; i < 4; i++)
-		from[i] = fcntl(from[i], F_DUPFD_CLOEXEC, GATEWAY_FIRST_LISTENER_FD + 1);
-	for (int i = 0; i < 4; i++)
-		dup2(from[i], to[i]);
-	close(GATEWAY_ROSTER_FD);
-	execl(program, program, "--supervised", "1", "-b", "unix:absent", (char *)NULL);
-	_exit(127);
-}
-
-START_TEST(a_gateway_of_another_version_says_what_to_do)
-{
-	struct gateway_rules rules = { .version = _i == 0 ? GATEWAY_VERSION - 1 : GATEWAY_VERSION + 1 };
-	struct channel_message message = { .type = GATEWAY_RULES, .descriptor_count = 1 };
-	struct channel *channel;
-	char said[1024] = "";
-	int ends[2], errors, status;
-	pid_t pid;
-
-	if (!session_need_gateway())
-		return;
-	errors = run_file("", 0);
-	ck_assert_int_eq(channel_pair(ends), 0);
-	channel = channel_new(ends[0]);
-	message.descriptors[0] = run_file(&rules, sizeof(rules));
-	ck_assert_int_eq(channel_queue(channel, &message), 0);
-	ck_assert_int_eq(channel_flush(channel), CHANNEL_IDLE);
-	pid = start_supervised(ends[1], errors);
-	ck_assert_int_eq(waitpid(pid, &status, 0), pid);
-	ck_assert_int_gt(pread(errors, said, sizeof(said) - 1, 0), 0);
-	ck_assert_msg(strstr(said, _i == 0 ? "; restart the service" : "; install both programs") != NULL, "%s", said);
-	ck_assert(WIFEXITED(status) && WEXITSTATUS(status) == 1);
-	channel_free(channel);
-}
-END_TEST
-
 int
 main(void)
 {
@@ -263,6 +205,5 @@ main(void)
 	tcase_add_test(life, the_workers_serve_until_the_gateway_has_stopped);
 	tcase_add_test(life, a_stop_kills_the_gateway_after_drain_timeout);
 	tcase_add_test(life, the_gateway_ends_with_a_killed_supervisor);
-	tcase_add_loop_test(life, a_gateway_of_another_version_says_what_to_do, 0, 2);
 	return broker_main(suite);
 }

@@ -46,8 +46,6 @@ static const struct {
 	const char *mode, *reason, *said;
 } bad_starts[] = {
 	{ "version", "handshake", "restart the service to finish the upgrade; killing it" },
-	{ "board", "handshake", "restart the service to finish the upgrade; killing it" },
-	{ "older", "handshake", "install both programs, then restart" },
 	{ "badhello", "protocol", "malformed HELLO" },
 	{ "first", "protocol", "SERVING before START" },
 	{ "early", "protocol", "PREPARED before its settings" },

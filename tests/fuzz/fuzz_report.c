@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/board.h"
 #include "common/clock.h"
 #include "supervisor/workers/ends.h"
 #include "supervisor/workers/report.h"
@@ -16,7 +15,6 @@
 
 enum { GROUPS = 3, SLOTS = 5 };
 
-_Static_assert(MESSAGE_VERSION == 8 && BOARD_VERSION == 8, "update bytes 6 and 10 of the seeds serve and release, then this line");
 _Static_assert(sizeof(struct message_connection) == 64, "resize CONNECTION in the seeds of report and inbox, then this line");
 
 static mode_t

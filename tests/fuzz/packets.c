@@ -89,6 +89,8 @@ packets_send(int fd, const uint8_t *data, size_t size)
 		header[1] = (uint32_t)filled;
 		memset(packet, 0, HEADER_BYTES + filled);
 		memcpy(packet, header, sizeof(header));
+		if (data[1] == MESSAGE_HELLO && filled >= sizeof(release_own))
+			memcpy(packet + skipped, &release_own, sizeof(release_own));
 		memcpy(packet + skipped, data + HEAD_BYTES, length);
 		send_packet(fd, data, packet, skipped + filled);
 		data += HEAD_BYTES + length;

@@ -3,7 +3,7 @@
  * what none sends is possible:
  *
  *   packet   byte: 1, 2 = number of descriptors, up to 3; 4 = the payload is the whole packet, header and all; 8 = filled with
- *                  zeros up to the size that a message of that type has
+ *                  zeros up to the size that a message of that type has; a HELLO is filled with this release
  *            byte: type | byte: kinds of two descriptors, of 4 bits each | byte: their size | uint16 length | payload
  */
 #ifndef TESTS_PACKETS_H
