@@ -1,5 +1,6 @@
 #!/bin/bash
 # What the releases have stored (tests/vectors/format*/COMMIT) opens with the same offsets, bytes, times and log start.
+# Today's libraries and tool continue from what the released libraries have saved (tests/vectors/positions).
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -11,8 +12,6 @@ set -u
 . "$(dirname "$0")/../kit/skip.sh"
 # shellcheck source=tests/vectors/logs.sh
 . "$(dirname "$0")/../vectors/logs.sh"
-
-vectors=$(cd "$(dirname "$0")/../vectors" && pwd)
 
 unpack() {
 	tar -xzf "$vectors/$1.tar.gz" --warning=no-timestamp --no-same-owner
@@ -131,11 +130,12 @@ old_backup_continues() {
 	stop_without_errors
 }
 
+# old_checkpoint_resumes FOLDER LAST_OFFSET
 old_checkpoint_resumes() {
 	unpack "$1/checkpoint"
 	unpack "$1/stopped"
 	topics=$(<topics.ini) start_broker
-	logbroker consume --checkpoint position file_crc32c_all | cmp - <(seq -f %0300g 50 87)
+	logbroker consume --checkpoint position file_crc32c_all | cmp - <(seq -f %0300g 50 "$2")
 	logbroker consume --checkpoint position file_crc32c_all | cmp - /dev/null
 	stop_without_errors
 }
@@ -203,13 +203,14 @@ check_release() {
 	if [ "$2" -eq 1 ]; then
 		check old_data_opens_whole "$folder/killed" bare
 		check old_data_opens_whole "$folder/stopped" padded
+		check old_checkpoint_resumes "$folder" 84
 		return
 	fi
 	check last_records_are_only_in_the_journal "$folder/killed"
 	check old_backup_restores "$folder"
 	check damage_in_an_old_backup_is_found "$folder"
 	check old_backup_continues "$folder"
-	check old_checkpoint_resumes "$folder"
+	check old_checkpoint_resumes "$folder" 87
 	check old_checkpoint_notices_a_different_log "$folder"
 }
 
@@ -223,12 +224,63 @@ check_whole_topics() {
 	LOGBROKER_TEST_WORKERS=auto check last_records_are_only_in_the_journal "$1/killed"
 }
 
+# Unpacks the positions of each release since 1.3.0 into a folder of its own, and lists them in $positions.
+unpack_positions() {
+	local commit
+	sed -n '/^1\.3\.0 /,$p' "$vectors/../releases" | while read -r _ commit _; do
+		mkdir "$commit"
+		(cd "$commit" && unpack "positions/$commit")
+	done
+	positions=(*/*/*.next)
+	positions=("${positions[@]%.next}")
+}
+
+# old_positions_continue_in LANGUAGE: whichever language has saved them.
+old_positions_continue_in() {
+	unpack_positions
+	start_for_positions 12 12 12
+	run_readers open "$1" "${positions[@]}"
+	[ ! -s stderr ]
+	stop_without_errors
+}
+
+the_tool_reads_old_positions() {
+	local path
+	unpack_positions
+	start_for_positions 12 12 12
+	for path in "${positions[@]}"; do
+		logbroker seek --checkpoint "$path" t --to end >preview 2>seek.err
+		awk '$1 ~ /^[0-9]/ { print $1, $2 }' preview | diff - "$path.next"
+	done
+	stop_without_errors
+}
+
+check_positions() {
+	local language scratch=$scratch/positions
+	mkdir "$scratch"
+	if [ ! -x "$build/loggateway" ]; then
+		skip 'built without the gateway' the_tool_reads_old_positions old_positions_continue_in
+		return
+	fi
+	check the_tool_reads_old_positions
+	for language in python go node; do
+		if python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))' && hash "${language/python/python3}"; then
+			check old_positions_continue_in $language
+		else
+			skip "needs Python 3.10 or later, and $language" "old_positions_continue_in $language"
+		fi
+	done
+}
+
 # check_every_second_release FIRST
 check_every_second_release() {
 	local scratch=$scratch/$1
 	mkdir "$scratch"
 	while read -r version commit format; do
 		check_release "$commit" "$format" </dev/null
+		if [ "$version" = 1.8.0 ]; then # the last release in which `workers = auto` spread each topic
+			LOGBROKER_TEST_WORKERS=auto check old_data_opens_whole "format2/$commit/killed" unchanged workers=auto
+		fi </dev/null
 		if printf '%s\n' 1.9.0 "$version" | sort -CV; then
 			check_whole_topics "format$format/$commit/auto" </dev/null
 		fi
@@ -243,6 +295,9 @@ check_every_second_release() {
 check_every_second_release 1 &
 odd=$!
 check_every_second_release 2 &
-wait $!
+even=$!
+check_positions
+finish
 status=$?
-wait $odd && exit $status
+wait $odd || status=1
+wait $even && exit $status

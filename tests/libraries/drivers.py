@@ -23,8 +23,11 @@ import itertools
 import json
 import os
 import subprocess
+import sys
+import tempfile
 import threading
 import time
+from pathlib import Path
 from typing import Any
 
 from case import Failure
@@ -135,6 +138,18 @@ class Driver:
             self._calls.pop(answer["id"]).settle(answer)
         for call in list(self._calls.values()):
             call.settle({})
+
+
+def start_driver(tree: Path, language: str) -> Driver:
+    """Starts the driver of a source tree, for the tests outside the table."""
+    folder = tree / "tests/libraries"
+    if language == "node":
+        return Driver(["node", str(folder / "node/driver.mjs")], {})
+    if language == "go":
+        with tempfile.TemporaryDirectory(dir=os.environ.get("GOTMPDIR")) as built:
+            subprocess.run(["go", "build", "-buildvcs=false", "-o", f"{built}/driver"], cwd=folder / "go", check=True)
+            return Driver([f"{built}/driver"], {})
+    return Driver([sys.executable, str(folder / "python/driver.py"), *["--async"] * (language == "asyncio")], {})
 
 
 class Handle:

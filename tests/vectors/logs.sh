@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # The logs of the stored-data vectors. Sourced by each format's make.sh, which writes them, and by blackbox/old_data.sh.
 
+vectors=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 names=({file,mapped}_{crc32c,plain}_{all,retention})
 
 print_topics() {
@@ -49,6 +50,24 @@ send_point() {
 	await grep -q 'is up to date' writer.err
 	kill $!
 	wait $!
+}
+
+# start_for_positions COUNT COUNT COUNT: a broker and its gateway, with so many records in the partitions of t.
+# Each record is its partition, a dash and its offset.
+start_for_positions() {
+	local count partition=0
+	topics=$'t = 3\n[gateway]\nlisten = 127.0.0.1:0' start_broker
+	await grep -q '^gateway: address=' broker.err
+	for count; do
+		seq -f "$partition-%g" 0 $((count - 1)) | logbroker produce "t/$partition"
+		partition=$((partition + 1))
+	done
+}
+
+# run_readers ARGUMENT...: see positions/readers.py. TMPDIR may be a file system that allows no programs.
+run_readers() {
+	GOTMPDIR=${build:?} python3 -B "$vectors/positions/readers.py" \
+	    "http://$(grep -oP '^gateway: address=\K\S+' broker.err)/topics/t" "$@"
 }
 
 # pack ARCHIVE FILE...: into the folder $archives.

@@ -8,6 +8,8 @@
 #   topics.ini     their settings, without retention
 #   expected       every record with its offset, as that release served it
 #
+# checkpoint.tar.gz holds position, a checkpoint of file_crc32c_all at offset 50. That release kept no fingerprints.
+#
 # shellcheck disable=SC2317,SC2119 # check calls the functions; consume_all needs no options
 set -u
 here=$(cd "$(dirname "$0")" && pwd)
@@ -34,6 +36,17 @@ make_archive() {
 	pack "$1" data topics.ini expected
 }
 
+make_checkpoint() {
+	topics=$(print_topics) start_broker
+	for first in {0..50..5}; do
+		produce "$first" $((first + 4)) forced
+	done
+	logbroker consume --checkpoint position -n 50 file_crc32c_all >/dev/null
+	stop_broker
+	pack checkpoint position*
+}
+
+check make_checkpoint
 check make_archive stopped stop_broker
 check make_archive killed kill_broker
 finish
