@@ -1,19 +1,16 @@
 #!/bin/bash
-# Runs the programs of each release in tests/releases with those of this build, in both directions.
-# Needs the git history, from which it builds each release once, in ${XDG_CACHE_HOME:-~/.cache}/logbroker/releases.
-#
-#   tests/blackbox/compat.sh [ends]    with "ends", only the oldest and the newest release
+# Runs the programs of 1.13.0 and of the newest release with this build's broker and library, and goes back to the newest release.
+# Needs the git history, from which it builds them once, in ${XDG_CACHE_HOME:-~/.cache}/logbroker/releases.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
-# shellcheck source=tests/kit/gaps.sh
-. "$(dirname "$0")/../kit/gaps.sh"
 # shellcheck source=tests/kit/skip.sh
 . "$(dirname "$0")/../kit/skip.sh"
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
+promised=$(awk '$1 == "1.13.0" { print $2 }' "$top/tests/releases")
 newest=$(awk '/^[^#]/ { commit = $2 } END { print commit }' "$top/tests/releases")
 
 # The checks read the release's sources and run its programs, both in $release. All checkouts share it, so no check may write there.
@@ -22,19 +19,12 @@ build_release() (
 	[ ! -e "$release/built" ] || exit 0
 	rm -rf "$release" && mkdir "$release" && cd "$release" && git -C "$top" archive "$1" | tar -x && autoreconf -i &&
 	    CONFIG_SHELL=/bin/sh ./configure -q --disable-dependency-tracking CFLAGS=-O0 &&
-	    make -s -j2 logsupervisor logworker logbroker liblogbroker-event.la &&
-	    { [ ! -d client/gateway ] || make -s -j2 loggateway; } && touch built
+	    make -s -j2 logsupervisor logworker loggateway logbroker liblogbroker-event.la && touch built
 )
 
-# release_has FOLDER TEXT: succeeds if the release's sources in that folder contain the text.
-release_has() {
-	grep -rqsF --include='*.[ch]' "$2" "$release/$1"
-}
-
-# tool_works_with_broker TOOL_DIRECTORY BROKER_DIRECTORY
-tool_works_with_broker() {
-	local PATH=$1:$PATH
-	supervisor=$2/logsupervisor start_broker
+the_released_tool_works() {
+	local PATH=$release:$PATH
+	supervisor=$build/logsupervisor start_broker
 	for ack in none written forced; do
 		seq -f "$ack%g" 3000 | tee sent | logbroker produce -a "$ack" t
 		logbroker consume --checkpoint cp t | sort | cmp - <(sort sent)
@@ -170,14 +160,13 @@ cut_power() {
 	serves_all_records "$1"
 }
 
-# journals_survive_another_version WRITER_DIRECTORY READER_DIRECTORY TOPIC...
-# This build keeps all topics in one worker. Releases up to 1.13.0 give each its own, and those up to 1.8.0 spread it over both.
-journals_survive_another_version() {
-	local names=${*:3} topics
-	topics=$(printf '%s = 4\n' "${@:3}")$'\n[log]\nsegment_bytes = 128KiB\nflush_interval = off'
-	await cut_power "$1"
-	[ "$(grep -c ^last expected)" -eq $((4 * ($# - 2))) ]
-	serves_all_records "$2"
+# the_journals_of_the_release_are_replayed TOPIC...: this build keeps all topics in one worker. 1.13.0 gives each its own.
+the_journals_of_the_release_are_replayed() {
+	local names=$* topics
+	topics=$(printf '%s = 4\n' "$@")$'\n[log]\nsegment_bytes = 128KiB\nflush_interval = off'
+	await cut_power "$release"
+	[ "$(grep -c ^last expected)" -eq $((4 * $#)) ]
+	serves_all_records "$build"
 	logbroker verify data
 }
 
@@ -208,21 +197,6 @@ the_release_serves_a_log_with_a_dropped_record() {
 	"$release/logbroker" verify data >verify.err
 	start_broker
 	logbroker consume --from 4 t/0 | cmp - <(seq -f %092g 4 9)
-	stop_broker
-}
-
-# readers_wait_at_a_gap SUPERVISOR_DIRECTORY WORKER_DIRECTORY TOOL_DIRECTORY [KEY]: one of them does not know skippable_gaps.
-readers_wait_at_a_gap() {
-	make_gaps
-	cp "$1/logsupervisor" .
-	ln -s "$build/loggateway" "$2/logworker" .
-	topics=$'t = 2\n'$(print_gateway_section)${4:+$'\n[log]\n'$4} supervisor=$PWD/logsupervisor start_broker
-	"$3/logbroker" follow --from 0 --on-gap earliest t/0 >got 2>follow.err &
-	await grep -qs 'retrying.* offset 7' follow.err
-	print_records 0 0-6 | cmp - got
-	"$3/logbroker" consume --from 60 -n 40 t/0 | cmp - <(print_records 0 60-99)
-	ask_gateway '/topics/t/records?offset=0:7,1:4&on_gap=earliest&limit=0' --dump-header head
-	grep -q "^Logbroker-$([ -n "${4:-}" ] && echo Skipped: 1 || echo Closed-Partitions: 0)" head
 	stop_broker
 }
 
@@ -265,29 +239,27 @@ the_writers_continue_each_other() {
 	stop_broker
 }
 
-# the_writer_works_beside TOOL_DIRECTORY BROKER_DIRECTORY: today's writer also has the records of a broker that stops first.
-the_writer_works_beside() {
+the_released_writer_works() {
 	local topics='t = 1' writer
 	mkdir pieces
-	supervisor=$2/logsupervisor start_broker
-	write_one_round "$1" 1 100
-	restores_numbers "$2" 100
-	"$1/logbroker" backup --continuous --every 1h --state state pieces 2>second.err &
+	start_broker
+	write_one_round "$release" 1 100
+	restores_numbers "$build" 100
+	"$release/logbroker" backup --continuous --every 1h --state state pieces 2>second.err &
 	writer=$!
 	await grep -qs 'is up to date' second.err
 	seq 101 200 | logbroker produce t
-	[ "$1" = "$release" ] || stop_broker
 	kill "$writer"
 	wait "$writer"
-	[ "$1" != "$release" ] || stop_broker
-	restores_numbers "$2" 200
+	stop_broker
+	restores_numbers "$build" 200
 }
 
-# backups_and_times_work_across TOOL_DIRECTORY BROKER_DIRECTORY: the two tools take turns with one backup.
+# backups_and_times_work_across TOOL_DIRECTORY: the two tools take turns with one backup. That version restores and serves it.
 backups_and_times_work_across() {
 	local programs round=0
-	supervisor=$2/logsupervisor start_broker
-	for programs in "$1" "$2" "$1"; do
+	start_broker
+	for programs in "$release" "$build" "$release" "$build"; do
 		round=$((round + 1))
 		seq -f "$round-%g" 100 | tee -a sent | logbroker produce -a forced t
 		"$programs/logbroker" backup backup >backup.err
@@ -296,83 +268,18 @@ backups_and_times_work_across() {
 	"$1/logbroker" consume --until 1h t | cmp - /dev/null
 	stop_broker
 	rm -r data
-	"$2/logbroker" restore backup data >restore.err 2>&1
-	supervisor=$2/logsupervisor start_broker
-	logbroker consume t | sort | cmp - <(sort sent)
+	"$1/logbroker" restore backup data >restore.err 2>&1
+	supervisor=$1/logsupervisor start_broker
+	"$1/logbroker" consume t | sort | cmp - <(sort sent)
 	stop_broker
 }
 
-# a_comment_in_the_ini_does_not_fail_a_backup TOOL_DIRECTORY BROKER_DIRECTORY
+# a_comment_in_the_ini_does_not_fail_a_backup TOOL_DIRECTORY
 a_comment_in_the_ini_does_not_fail_a_backup() {
-	supervisor=$2/logsupervisor start_broker
+	start_broker
 	echo '; a comment' >>broker.ini
 	"$1/logbroker" backup backup >backup.err
 	cmp broker.ini backup/broker.ini.1
-	stop_broker
-}
-
-# This release's broker has no request for a flush.
-backup_names_what_an_old_broker_has_not_flushed() {
-	local status=0
-	topics=$'t = 1\n[log]\nflush_interval = off' supervisor=$release/logsupervisor start_broker
-	seq 3 | logbroker produce -a forced t
-	seq 2 | logbroker produce t
-	logbroker backup backup >backup.err 2>&1 || status=$?
-	[ "$status" -eq 7 ]
-	grep 'lacks 2 acknowledged records from offset 3' backup.err
-	stop_broker
-}
-
-# The offset is the right one, so a broker that ignored the condition would append.
-an_old_broker_refuses_a_conditional_append() {
-	local status=0
-	supervisor=$release/logsupervisor start_broker
-	echo first | logbroker produce t/0
-	echo second | logbroker produce --expect 1 t/0 2>produce.err || status=$?
-	[ "$status" -eq 3 ]
-	grep -q 'nothing was written.*newer broker' produce.err
-	start_gateway "$build"
-	[ "$(echo third | ask_gateway '/topics/t/0?expect=1' --data-binary @- -o /dev/null -w '%{http_code}')" -eq 501 ]
-	stop_gateway
-	echo last | logbroker produce t/0
-	[ "$(logbroker consume t)" = $'first\nlast' ]
-	stop_broker
-}
-
-# needs_a_newer_broker ARGUMENT...
-needs_a_newer_broker() {
-	local status=0
-	logbroker "$@" >out 2>times.err || status=$?
-	[ "$status" -eq 3 ]
-	[ ! -s out ]
-	[ "$(wc -l <times.err)" -eq 1 ]
-	grep -q 'too old for --times' times.err
-}
-
-an_old_broker_refuses_times() {
-	supervisor=$release/logsupervisor start_broker
-	needs_a_newer_broker topics --times
-	seq 8 | logbroker produce t
-	needs_a_newer_broker topics --times -o json
-	needs_a_newer_broker consume --times t/0
-	stop_broker
-}
-
-an_old_broker_refuses_a_strict_reload() {
-	supervisor=$release/logsupervisor start_broker
-	has_status 3 logbroker reload --strict 2>reload.err
-	grep -q 'too old for --strict' reload.err
-	stop_broker
-}
-
-an_old_broker_omits_only_the_lag_in_seconds() {
-	supervisor=$release/logsupervisor start_broker
-	seq 8 | logbroker produce t
-	logbroker consume -n 1 --checkpoint cp t >out
-	logbroker topics -o prometheus --checkpoint cp >metrics 2>topics.err
-	[ "$(grep -c '^logbroker_checkpoint_lag_records' metrics)" -eq 4 ]
-	awk '/^logbroker_checkpoint_lag_seconds/ { exit 1 }' metrics
-	[ ! -s topics.err ]
 	stop_broker
 }
 
@@ -431,42 +338,11 @@ list_gateway_answers() {
 	stop_broker
 }
 
-# gateway_answers_as_released GATEWAY_DIRECTORY BROKER_DIRECTORY
+# gateway_answers_as_released GATEWAY_DIRECTORY
 gateway_answers_as_released() {
 	list_gateway_answers "$release" "$release" >released
-	list_gateway_answers "$1" "$2" >current
+	list_gateway_answers "$1" "$build" >current
 	keeps_released_lines '/topics/t/0?offset=-1 one'
-}
-
-# Sends 32 small appends at once, to all partitions and with both acks. The framings only multiply the URLs.
-append_side_by_side() {
-	ask_gateway '/topics/t/[0-3]?ack={written,forced}&framing={lines,lines,none,none}' --parallel --parallel-immediate \
-	    --no-progress-meter --data-binary "$1" -w '%{http_code}\n' >statuses
-	[ "$(grep -cx 204 statuses)" -eq 32 ]
-	[ "$(logbroker consume t | grep -cx "$1")" -eq 32 ]
-}
-
-# A broker without PRODUCE version 3 refuses the first appends, and the gateway repeats them in version 1.
-small_appends_reach_a_distant_broker() {
-	supervisor=$release/logsupervisor start_broker
-	start_gateway "$build"
-	append_side_by_side first
-	append_side_by_side second
-	stop_gateway
-	stop_broker
-}
-
-# small_appends_work_under_a_supervisor GATEWAY_DIRECTORY SUPERVISOR_DIRECTORY WORKER_DIRECTORY
-# A process that restarts during an upgrade comes from the new files.
-small_appends_work_under_a_supervisor() {
-	cp "$2/logsupervisor" .
-	ln -s "$1/loggateway" "$3/logworker" .
-	topics=$'t = 4\n'$(print_gateway_section) supervisor=$PWD/logsupervisor start_broker
-	append_side_by_side first
-	append_side_by_side second
-	logbroker status --check
-	[ "$(grep -c 'Kafka client' broker.err || :)" -le 2 ] # one for each worker
-	stop_broker
 }
 
 # gateway_stores BODY RECORDS [CURL_OPTION...]: the gateway appends the body, in printf's notation, as that many records.
@@ -499,38 +375,23 @@ the_socket_for_records_is_no_control_socket() {
 	stop_broker
 }
 
-# library_works_with_gateway LANGUAGE released|current GATEWAY_DIRECTORY
-library_works_with_gateway() {
+# the_released_library_works LANGUAGE
+the_released_library_works() {
 	topics=$'t = 4\nsmall = 1\n[topic small]\nsegment_bytes = 64KiB' start_broker
-	gateway_address=${address%:*}:0 start_gateway "$3"
-	PYTHONDONTWRITEBYTECODE=1 python3 "$top/tests/blackbox/compat_libraries.py" "$release" "$1" "$2" \
+	gateway_address=${address%:*}:0 start_gateway "$build"
+	PYTHONDONTWRITEBYTECODE=1 python3 "$top/tests/blackbox/compat_libraries.py" "$release" "$1" \
 	    "$(grep -oP '^ready:.*?=\K\S+' gateway.err)" "$gateway"
 	wait "$gateway"
 	stop_broker
-}
-
-# run_released_libraries ROW...
-run_released_libraries() {
-	[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
-	LOGBROKER_BUILD=$build python3 "$top/tests/libraries/run.py" --release "$release" "$@"
-}
-
-seek_moves_the_released_readers() {
-	run_released_libraries ':53-*' ':54-*'
-}
-
-the_released_libraries_pass_skippable_gaps() {
-	run_released_libraries ':55-*'
 }
 
 check_libraries() {
 	local row
 	for row in python:python3 asyncio:python3 go:go node:node; do
 		if hash python3 "${row#*:}"; then
-			check library_works_with_gateway "${row%:*}" released "$build"
-			check library_works_with_gateway "${row%:*}" current "$release"
+			check the_released_library_works "${row%:*}"
 		else
-			skip "needs python3 and ${row#*:}" "library_works_with_gateway ${row%:*}"
+			skip "needs python3 and ${row#*:}" "the_released_library_works ${row%:*}"
 		fi
 	done
 }
@@ -565,10 +426,9 @@ new_functions_have_new_symbol_versions() {
 	awk -F @@ 'NR == FNR { old[$2]; next } NF == 2 && $2 in old' released added | diff - /dev/null
 }
 
-# Prints the sections for the topics, and for the gateway if the release has one.
 print_all_sections() {
 	printf 't = 1\n[topic t]\ngroup = 0\n'
-	[ ! -d "$release/client/gateway" ] || print_gateway_section
+	print_gateway_section
 }
 
 # Lists each key with its section.
@@ -611,21 +471,24 @@ still_has() {
 	keeps_released_lines "$2"
 }
 
-# check_release COMMIT DATA_FORMAT VERSION
-check_release() {
-	local release=${XDG_CACHE_HOME:-~/.cache}/logbroker/releases/$1 scratch=$scratch/$1
-	if ! git -C "$top" cat-file -e "$1"; then
-		skip "no git history" "compat with $1"
-		finish
-		return
-	fi
-	mkdir "$scratch"
-	if ! build_release "$1" >"$scratch/build.log" 2>&1; then
-		tail -n 20 "$scratch/build.log"
-		return 1
-	fi
-	check tool_works_with_broker "$release" "$build"
-	check tool_works_with_broker "$build" "$release"
+check_programs() {
+	check the_released_tool_works
+	check the_released_writer_works
+	check backups_and_times_work_across "$build"
+	check a_comment_in_the_ini_does_not_fail_a_backup "$release"
+	check released_examples_run "$release" "$release" # binary compatibility
+	check released_examples_run "$top" "$build" # source compatibility
+	check gateway_answers_as_released "$build"
+	check gateway_answers_as_released "$release"
+	check_libraries
+	check still_has list_symbols 'T lb_'
+	check still_has list_ini_keys '[log] segment_bytes'
+	check still_has list_metrics '# TYPE logbroker_'
+	check still_has list_routes /metrics
+}
+
+check_upgrade_and_way_back() {
+	check new_functions_have_new_symbol_versions
 	check data_and_checkpoints_survive_upgrade_and_downgrade
 	check upgrade_keeps_what_the_release_did file 12 100 stop_broker # rolls
 	check upgrade_keeps_what_the_release_did file 0 3 stop_broker # retention
@@ -634,77 +497,33 @@ check_release() {
 	check upgrade_keeps_what_the_release_did mapped 32 3 stop_broker
 	check a_killed_mapped_log_opens_whole crc32c
 	check a_killed_mapped_log_opens_whole plain
-	check released_examples_run "$release" "$release" # binary compatibility
-	check released_examples_run "$top" "$build" # source compatibility
-	check still_has list_symbols 'T lb_'
-	[ "$1" != "$newest" ] || check new_functions_have_new_symbol_versions
-	[ "$1" != "$newest" ] || check the_socket_for_records_is_no_control_socket
-	check still_has list_ini_keys '[log] segment_bytes'
-	check still_has list_metrics '# TYPE logbroker_'
-	check still_has list_routes /metrics
-	if [ "$2" -ge 2 ]; then
-		check backups_and_times_work_across "$release" "$build"
-		check backups_and_times_work_across "$build" "$release"
-		check a_comment_in_the_ini_does_not_fail_a_backup "$build" "$build"
-		check a_comment_in_the_ini_does_not_fail_a_backup "$release" "$build"
-		# A broker of 1.1.0 reports only the sum of the text that it has loaded.
-		release_has supervisor sum_of_config || check a_comment_in_the_ini_does_not_fail_a_backup "$build" "$release"
-		release_has supervisor '"/flush"' || check backup_names_what_an_old_broker_has_not_flushed
-	fi
-	if [ -d "$release/client/gateway" ]; then
-		check gateway_answers_as_released "$build" "$build"
-		check gateway_answers_as_released "$build" "$release"
-		check gateway_answers_as_released "$release" "$build"
-		check log_lines_with_binary_bytes_are_stored
-		check an_ndjson_line_with_two_arrays_stays_a_record
-	fi
-	check small_appends_reach_a_distant_broker
-	[ "$3" != 1.10.0 ] || check the_release_serves_a_log_with_a_dropped_record # the last release without --drop-damaged
-	if [ "$1" = "$newest" ] || [ "$3" = 1.5.0 ]; then # 1.5.0 is the last release without PRODUCE version 3
-		check small_appends_work_under_a_supervisor "$build" "$release" "$release"
-		check small_appends_work_under_a_supervisor "$release" "$release" "$build"
-	fi
-	if [ "$1" = "$newest" ] || [ "$3" = 1.8.0 ]; then # 1.8.0 is the last release that spreads each topic by default
-		check journals_survive_another_version "$release" "$build" t
-		check journals_survive_another_version "$release" "$build" a b # two workers wrote them, and one replays them
-		check the_release_leaves_a_later_journal_alone
-	fi
-	if [ -d "$release/client/tool/continuous" ]; then
-		check the_writers_continue_each_other
-		check the_writer_works_beside "$build" "$release"
-		check the_writer_works_beside "$release" "$build"
-	fi
-	if [ "$3" = 1.11.0 ]; then # the last release without GAP
-		check readers_wait_at_a_gap "$release" "$build" "$build"
-		check readers_wait_at_a_gap "$release" "$release" "$build"
-		check readers_wait_at_a_gap "$build" "$build" "$release" 'skippable_gaps = yes'
-		check the_released_libraries_pass_skippable_gaps
-	fi
-	[ ! -d "$release/tests/libraries" ] || check_libraries
-	[ "$3" != 1.10.0 ] || check seek_moves_the_released_readers # the last release without seek
-	[ "$3" != 1.10.0 ] || check an_old_broker_refuses_a_strict_reload
-	release_has client/lib lb_encode_produce_at || check an_old_broker_refuses_a_conditional_append
-	if ! release_has client/lib lb_encode_times; then
-		check an_old_broker_refuses_times
-		check an_old_broker_omits_only_the_lag_in_seconds
-	fi
-	finish
+	check the_journals_of_the_release_are_replayed t
+	check the_journals_of_the_release_are_replayed a b
+	check the_release_leaves_a_later_journal_alone
+	check the_release_serves_a_log_with_a_dropped_record
+	check backups_and_times_work_across "$release"
+	check the_writers_continue_each_other
 }
 
-rows=p
-[ "${1:-}" != ends ] || rows="1p; \$p"
-# The checks mostly wait for heartbeats, so the releases run side by side.
-declare -A pids
-commits=()
-while read -r version commit format; do
-	check_release "$commit" "$format" "$version" </dev/null >"$scratch/$commit.log" 2>&1 &
-	pids[$commit]=$!
-	commits+=("$commit")
-done <<<"$(grep '^[^#]' "$top/tests/releases" | sed -n "$rows")" # with <(...), bash 5.2 hangs if a later command reuses its ID
-status=0
-for commit in "${commits[@]}"; do
-	wait "${pids[$commit]}" || status=1
-	echo "Release $commit"
-	cat "$scratch/$commit.log"
-done
-exit $status
+# check_release COMMIT FUNCTION: the function has the checks.
+check_release() {
+	local release=${XDG_CACHE_HOME:-~/.cache}/logbroker/releases/$1
+	echo "Release $1: $2"
+	if ! git -C "$top" cat-file -e "$1"; then
+		skip "no git history" "$2 with $1"
+	elif build_release "$1" >"$scratch/build.log" 2>&1; then
+		"$2"
+	else
+		tail -n 20 "$scratch/build.log"
+		exit 1
+	fi
+}
+
+check log_lines_with_binary_bytes_are_stored
+check an_ndjson_line_with_two_arrays_stays_a_record
+check the_socket_for_records_is_no_control_socket
+check a_comment_in_the_ini_does_not_fail_a_backup "$build"
+check_release "$promised" check_programs
+[ "$newest" = "$promised" ] || check_release "$newest" check_programs
+check_release "$newest" check_upgrade_and_way_back
+finish

@@ -1,6 +1,6 @@
-"""Runs a released library against today's gateway, or today's library against a released one.
+"""Runs a released library against today's gateway, and passes positions between it and today's library.
 
-    compat_libraries.py RELEASE_DIRECTORY LANGUAGE released|current GATEWAY_ADDRESS GATEWAY_PID
+    compat_libraries.py RELEASE_DIRECTORY LANGUAGE GATEWAY_ADDRESS GATEWAY_PID
 
 compat.sh starts the broker and the gateway; the last check stops the gateway.
 Each library runs in the driver of its own source tree; see tests/libraries/drivers.py.
@@ -17,24 +17,13 @@ from typing import Any
 TOP = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(TOP / "tests/examples"), str(TOP / "tests/libraries")]
 
-from drivers import PATIENCE, Driver, Handle  # noqa: E402
+from drivers import PATIENCE, Driver, Handle, start_driver  # noqa: E402
 from jobs import Job, catch_up, read_ledger  # noqa: E402
 from rules_until import follow_to_end, join, take_rest  # noqa: E402
 from scene import WITH_PRODUCER, make_records, same, until  # noqa: E402
 
-RELEASE, LANGUAGE, LIBRARY, GATEWAY, GATEWAY_PID = sys.argv[1:]
-TOO_OLD = "/topics/t: the gateway is too old; this call needs 1.4.0 or later ("
+RELEASE, LANGUAGE, GATEWAY, GATEWAY_PID = sys.argv[1:]
 KEYS = ["a", "b", "c", "d", "a b&c=%", "\xff"]
-
-
-def start_driver(tree: Path, name: str) -> Driver:
-    folder = tree / "tests/libraries"
-    if LANGUAGE == "node":
-        return Driver(["node", str(folder / "node/driver.mjs")], {})
-    if LANGUAGE == "go":
-        subprocess.run(["go", "build", "-buildvcs=false", "-o", Path.cwd() / name], cwd=folder / "go", check=True)
-        return Driver([f"./{name}"], {})
-    return Driver([sys.executable, str(folder / "python/driver.py"), *["--async"] * (LANGUAGE == "asyncio")], {})
 
 
 def open_topic(driver: Driver, name: str = "t", address: str = GATEWAY) -> Handle:
@@ -112,7 +101,7 @@ def offsets_begin_and_end_a_read(topic: Handle) -> None:
     same(topic.read_all(offsets=ends, until="now"), [[2, place["offset"], "a"], [2, place["offset"] + 1, "b"]], "the new records")
 
 
-def followers_with_until_get_each_record_once(topic: Handle, released: Handle) -> None:
+def followers_with_until_get_each_record_once(topic: Handle, current: Handle) -> None:
     log = read_log()
     follower = topic.follow(until="now", limit=7)
     batches = [follower.do("next")]
@@ -124,7 +113,7 @@ def followers_with_until_get_each_record_once(topic: Handle, released: Handle) -
     position = batches[-1]["position"]
     same(follow_to_end(topic, position=position), [], "a run with nothing new")
     place = topic.do("append", record="last", partition=0)
-    same(released.follow(position=position).do("next")["records"], [[0, place["offset"], "last"]], "the released follower's batch")
+    same(current.follow(position=position).do("next")["records"], [[0, place["offset"], "last"]], "the batch of today's follower")
     topic.follow(position="0:0,1:1:1:00000000", until="now").start("next").fails("Refused", status=409)
 
 
@@ -151,19 +140,6 @@ def append_batch_and_a_named_follower_work(topic: Handle) -> None:
     topic.read(partitions=[7], timeout=PATIENCE).start("take").fails("Refused", status=404, saying="has no partition")
 
 
-def calls_with_offsets_say_that_the_gateway_is_too_old(topic: Handle) -> None:
-    for call in (topic.start("offsets", timeout=PATIENCE), topic.read(offsets={0: 0}, timeout=PATIENCE).start("take"),
-                 topic.read(until="now", timeout=PATIENCE).start("take"), topic.follow(offsets={0: 0}).start("next"),
-                 topic.follow(until="now").start("next")):
-        call.fails("Refused", saying=TOO_OLD)
-    Path("used").mkdir()
-    for name, content in (dict.fromkeys("0123", "0\n") | {"topic": "t 4\n"}).items():
-        Path("used", name).write_text(content)
-    for directory in "new", "used":
-        topic.consumer(directory=directory).start("run", ledger="ledger").fails("Refused", saying=TOO_OLD)
-    same(Path("stderr").read_text(), "", "standard error")
-
-
 def the_brokers_own_port_names_the_gateway(driver: Driver) -> None:
     topic = open_topic(driver, address=os.environ["LOGBROKER_ADDR"])
     for size in 1, 8_000_000:
@@ -179,25 +155,18 @@ def an_outage_is_known_to_store_nothing(topic: Handle) -> None:
 
 def main() -> None:
     os.symlink("stderr", "drivers.err")  # compat.sh shows *.err after a failure
-    released, current = start_driver(Path(RELEASE), "released"), start_driver(TOP, "current")
-    tested, other = (released, current) if LIBRARY == "released" else (current, released)
-    has_consumer = Path(RELEASE, "client/go/consumer.go").exists()  # offsets and append_batch came with it
+    released, current = start_driver(Path(RELEASE), LANGUAGE), start_driver(TOP, LANGUAGE)
     try:
-        topic = open_topic(tested)
+        topic = open_topic(released)
         every_write_is_stored_by_its_key(topic)
         read_gives_every_page(topic)
-        followers_continue_each_other(topic, open_topic(other), topic)
-        refusals_keep_their_status(tested)
-        the_brokers_own_port_names_the_gateway(tested)
-        if has_consumer or tested is current:
-            append_batch_and_a_named_follower_work(topic)
-        if has_consumer:
-            offsets_begin_and_end_a_read(topic)
-            consumers_continue_each_other(topic, open_topic(other))
-            if tested is current:
-                followers_with_until_get_each_record_once(topic, open_topic(released))
-        elif tested is current:
-            calls_with_offsets_say_that_the_gateway_is_too_old(topic)
+        followers_continue_each_other(topic, open_topic(current), topic)
+        refusals_keep_their_status(released)
+        the_brokers_own_port_names_the_gateway(released)
+        append_batch_and_a_named_follower_work(topic)
+        offsets_begin_and_end_a_read(topic)
+        consumers_continue_each_other(topic, open_topic(current))
+        followers_with_until_get_each_record_once(topic, open_topic(current))
         an_outage_is_known_to_store_nothing(topic)
     finally:
         released.kill()

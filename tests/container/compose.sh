@@ -750,7 +750,7 @@ check_all() {
 	check the_owner_can_remove_the_folder
 	check a_clone_with_umask_027_works
 	check a_first_start_without_a_broker_does_not_use_up_the_name
-	check the_folder_of_1_12_0_works_and_takes_the_new_files
+	check the_folder_of_1_13_0_works_and_takes_the_new_files
 
 	check a_copy_of_the_folder_runs_a_python_consumer
 	check a_replay_passes_a_record_that_was_damaged_before_its_backup
@@ -782,7 +782,6 @@ check_all() {
 	check the_consumers_log_stays_small
 	check with_500_mb_each_container_stays_within_128_mib
 	[ "$ENGINE" = docker ] || return 0
-	check an_upgrade_with_the_files_of_1_12_0_loses_nothing_with_any_bucket
 	check an_upgrade_loses_nothing_with_any_bucket
 }
 

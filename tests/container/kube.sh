@@ -437,15 +437,6 @@ the_deletion_of_the_namespace_loses_nothing() {
 	all_is_well
 }
 
-# The loss depends on the timing, so it is only reported.
-the_old_files_bring_a_deleted_namespace_back() {
-	delete_namespace_and_go_back
-	compare_ledger
-	echo "| with the files of 1.12.0, the deletion of the namespace lost $(wc -l <lost) records"
-	mv lost written-off
-	all_is_well
-}
-
 apply_upgrades_the_running_statefulset() {
 	take_files
 	follow BACKUP_NAME,
@@ -462,7 +453,7 @@ time_rollout() {
 	local first
 	first=$(wc -l <ledger)
 	roll_out
-	tail -n +"$first" ledger | awk -v name="$files, $1" 'NR > 1 && $3 - last > outage { outage = $3 - last } { last = $3 }
+	tail -n +"$first" ledger | awk -v name="$1" 'NR > 1 && $3 - last > outage { outage = $3 - last } { last = $3 }
 	    END { printf "| outage of a rollout, %s: %.1f s\n", name, outage }'
 }
 
@@ -524,23 +515,17 @@ group_page() {
 }
 
 group_upgrade() {
-	take_files 1.12.0 || exit
+	take_files 1.13.0 || exit
 	check the_pod_starts_on_new_volumes
-	check the_old_files_bring_a_deleted_namespace_back
+	check the_deletion_of_the_namespace_loses_nothing
 	check apply_upgrades_the_running_statefulset
 }
 
 group_outage() {
-	local files=${1:-new files}
 	check the_pod_starts_on_new_volumes
 	check a_rollout_keeps_the_records
 	check a_rollout_keeps_the_records_while_the_bucket_hangs
 	check a_rollout_keeps_the_records_with_a_week_of_pieces
-}
-
-group_oldoutage() {
-	take_files 1.12.0 || exit
-	group_outage 'files of 1.12.0'
 }
 
 # run_group NAME: call it in a subshell. The password is "secret" in rclone's notation.
@@ -589,6 +574,6 @@ if [ $# -gt 1 ]; then
 else
 	run_groups mishaps page upgrade
 	# The other groups would lengthen the times.
-	run_groups outage oldoutage
+	run_groups outage
 fi
 exit $status

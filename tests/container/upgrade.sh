@@ -2,14 +2,6 @@
 # The tests of compose.sh that upgrade a project under a busy producer. They need the history of the repository.
 : "${work:?}" "${top:?}"
 
-# enter_old_copy NAME: a new copy of the folder of release 1.12.0.
-enter_old_copy() {
-	mkdir "$work/$1"
-	cd "$work/$1" || return
-	git -C "$top" archive 9a80fe0c:etc/compose | tar -x
-	echo "LOGBROKER_SOURCE=$work/tree" >.env
-}
-
 # Gives both images a new label, in place of a new release, and replaces the containers.
 upgrade_images() {
 	local image release=$EPOCHREALTIME options=()
@@ -21,8 +13,11 @@ upgrade_images() {
 	[ "$(engine inspect --format '{{.Config.Labels.release}}' logbroker-{broker,backup}-1 | uniq)" = "$release" ]
 }
 
-the_folder_of_1_12_0_works_and_takes_the_new_files() {
-	enter_old_copy old
+the_folder_of_1_13_0_works_and_takes_the_new_files() {
+	mkdir "$work/old"
+	cd "$work/old" || return
+	git -C "$top" archive "$(awk '$1 == "1.13.0" { print $2 }' "$top/tests/releases"):etc/compose" | tar -x
+	echo "LOGBROKER_SOURCE=$work/tree" >.env
 	docker compose up -d
 	all_is_well
 	docker compose down -v
@@ -59,9 +54,11 @@ add_week_of_pieces() {
 	docker compose up -d
 }
 
-# measure_outages FILES: the current folder backs up to the mock bucket.
-measure_outages() {
+an_upgrade_loses_nothing_with_any_bucket() {
 	local store
+	mkdir "$work/outages"
+	cd "$work/outages" || return
+	cp -r "$top"/etc/compose/{compose.yaml,example.env,steps.sh,conf} .
 	remove_all
 	clear_ledger
 	rm -f "$work/port"
@@ -74,26 +71,14 @@ measure_outages() {
 	sed -i "s/=PASSWORD/=$(engine run --rm logbroker-backup rclone obscure made-up)/" .env
 	docker compose up -d
 	all_is_well
-	measure_outage "$1 and a good bucket"
+	measure_outage "a good bucket"
 	await logged backup 'up to date'
 	add_week_of_pieces
 	await logged backup 'up to date, in the folder 000001'
-	measure_outage "$1 and a week of pieces"
+	measure_outage "a week of pieces"
 	await logged backup 'up to date, in the folder 000001'
 	kill -STOP $store
-	measure_outage "$1 and a hanging bucket"
+	measure_outage "a hanging bucket"
 	ledger_holds
 	remove_all
-}
-
-an_upgrade_with_the_files_of_1_12_0_loses_nothing_with_any_bucket() {
-	enter_old_copy old_outages
-	measure_outages "the files of 1.12.0"
-}
-
-an_upgrade_loses_nothing_with_any_bucket() {
-	mkdir "$work/outages"
-	cd "$work/outages" || return
-	cp -r "$top"/etc/compose/{compose.yaml,example.env,steps.sh,conf} .
-	measure_outages "these files"
 }

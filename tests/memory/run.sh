@@ -1,10 +1,10 @@
 #!/bin/bash
 # The broker's memory with full segments, with two workers. Prints a line for each figure. Hard links make the logs, so 5 GB
-# in TMPDIR are enough. It needs the git history, from which it builds two releases, and root for the cases in a cgroup.
+# in TMPDIR are enough. It needs the git history, from which it builds the last release, and root for the cases in a cgroup.
 #
 #   LOGBROKER_BUILD=DIR tests/memory/run.sh [CASE...]
 #
-#   wide     1,000 partitions of 500 MiB that the first and the newest release wrote. It reads 64 KiB at 32 places in each,
+#   wide     1,000 partitions of 500 MiB that the last release wrote. It reads 64 KiB at 32 places in each,
 #            and the last MiB of each; then it seals them, and reads at the 32 places again
 #   quiet    32 partitions with 55 days of one record a second: a start, a FIND in each, and the compaction of 8 indexes
 #   replay   in 128 MiB: 64 full partitions, half of them quiet ones that still get records; it reads every record
@@ -23,9 +23,7 @@ LOGBROKER_BUILD=$(realpath "${LOGBROKER_BUILD:-.}")
 # shellcheck source=tests/kit/cgroup.sh
 . "$top/tests/kit/cgroup.sh"
 helper=${LOGBROKER_TEST_HELPER:-$build/tests/memory/helper}
-releases=$(awk '/^[^#]/ { print $2 }' "$top/tests/releases")
-oldest=$(head -n 1 <<<"$releases")
-newest=$(tail -n 1 <<<"$releases")
+newest=$(awk '/^[^#]/ { commit = $2 } END { print commit }' "$top/tests/releases")
 segment=00000000000000000000
 full_records=512000	# of 1 KiB with the header
 quiet_records=$((55 * 86400))
@@ -113,10 +111,8 @@ consume_lines() {
 }
 
 case_wide() {
-	need_full_log "$oldest"
 	need_full_log "$newest"
-	link_log "$scratch/$oldest" 0 499
-	link_log "$scratch/$newest" 500 999
+	link_log "$scratch/$newest" 0 999
 	start_full_broker 1000
 	report "start of 1,000, which read $(($(sum_kib io rchar) >> 20)) MiB" 32
 	"$helper" sample "${address#*:}" 1000 $full_records 32
@@ -251,7 +247,7 @@ ulimit -n hard
 cgroup=$(make_memory_cgroup 128)
 printf '| %-52s %7s %7s %6s %6s\n' 'MiB, and seconds since the first case' heap peak limit time
 for name; do
-	if [[ $name != quiet ]] && ! git -C "$top" cat-file -e "$oldest"; then
+	if [[ $name != quiet ]] && ! git -C "$top" cat-file -e "$newest"; then
 		skip 'no git history' "$name"
 	elif [[ $name =~ replay|deep && -z $cgroup ]]; then
 		skip 'cannot limit memory in a cgroup' "$name"

@@ -285,12 +285,8 @@ part_dist() {
 }
 
 part_compat() {
-	build_gcc_tests tests/faults/host.so && run compat tests/blackbox/compat.sh
-}
-
-part_compat_ends() {
 	build_gcc_tests tests/faults/host.so || return
-	run compat tests/blackbox/compat.sh ends
+	run compat tests/blackbox/compat.sh
 	run old_data tests/blackbox/old_data.sh
 }
 

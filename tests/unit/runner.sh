@@ -116,7 +116,7 @@ each_part_of_the_gate_can_fail_it() {
 
 all_runs_each_part_that_is_no_sample_and_not_long_after_a_failure() {
 	failing=gcc has_status 1 run_faked all
-	list_parts | sed '/^tables$/,$d' | grep -vxE 'everyday|readme|guard|asan_quick|compat_ends' | sort | diff - <(sort ran)
+	list_parts | sed '/^tables$/,$d' | grep -vxE 'everyday|readme|guard|asan_quick' | sort | diff - <(sort ran)
 }
 
 # a_nested_make_gets OPTION [OPTION OF THE FIRST MAKE...]: automake nests make in this way for check, install and dist.
