@@ -1,7 +1,7 @@
 #!/bin/bash
 # The checks of run.sh, which provides /tmp/source, /tmp/previous, and README and the manual in /tmp. They build on each other,
 # so the first failure ends the run.
-# No systemd runs here: tests/vm covers the start of the service and an upgrade under load.
+# No systemd runs here: tests/vm covers the start of the service, and its restart by the packages' scripts.
 set -euo pipefail
 if [ $$ -ne 1 ]; then
 	echo "$0 installs and removes system files; start it with ./runtests packages" >&2
@@ -123,8 +123,8 @@ the_static_libraries_have_only_plain_code() {
 	cc -fno-lto -o relay /usr/share/doc/logbroker/examples/relay.c "${libraries[@]}" -levent_core -pthread
 }
 
-the_http_examples_are_installed_uncompressed() {
-	ls /usr/share/doc/logbroker/examples/Worker.java
+the_examples_are_installed_uncompressed() {
+	ls /usr/share/doc/logbroker/examples/{Worker.java,load_postgres.py}
 }
 
 the_markdown_manual_is_beside_the_readme() {
@@ -203,16 +203,17 @@ report() {
 }
 
 plan=(the_six_commands_work_without_the_source the_topic_has_one_partition the_broker_listens_only_on_loopback
-	the_gateway_serves_the_topic an_installed_example_links_with_both_libraries the_http_examples_are_installed_uncompressed
+	the_gateway_serves_the_topic an_installed_example_links_with_both_libraries the_examples_are_installed_uncompressed
 	the_static_libraries_have_only_plain_code the_libraries_are_installed man_finds_every_function)
 if [ "$way" = package ]; then
 	plan=(a_normal_user_builds_packages_that_install make_deb_keeps_the_packages_of_other_versions "${plan[@]}"
 		the_markdown_manual_is_beside_the_readme
 		the_units_are_where_pkg_config_says only_the_broker_is_enabled the_kafka_package_is_optional_and_enables_nothing
 		an_upgrade_keeps_records_and_configuration a_purge_keeps_the_records_and_names_their_directory
-		a_broken_configuration_does_not_block_a_purge)
-	plan_upgrades
-	plan+=(lintian_has_no_complaint)
+		a_broken_configuration_does_not_block_a_purge
+		the_release_runs_under_load the_manual_upgrades_it the_manual_goes_back no_acknowledged_record_is_lost
+		a_new_installation_serves_the_partitions_that_a_purge_kept an_upgrade_does_not_bring_back_a_deleted_configuration
+		lintian_has_no_complaint)
 else
 	plan=(the_source_builds_and_installs "${plan[@]}")
 fi

@@ -33,7 +33,7 @@ copy_source() {
 	fi
 	chown -R nobody: "$root/tmp/source"
 	cp "$root/tmp/source"/{README.md,man/logbroker-operations.7} "$top/tests/packages"/{checks,upgrades}.sh "$root/tmp"
-	install -Dm 644 -t "$root/tmp/previous" "$previous"/{*.deb,versions}
+	install -Dm 644 -t "$root/tmp/previous" "$previous"/*.deb
 }
 
 run_checks() {

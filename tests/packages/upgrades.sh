@@ -1,22 +1,9 @@
 # shellcheck shell=bash
-# The checks of checks.sh that start from an earlier release. /tmp/build has the packages of all versions.
+# The checks of checks.sh that upgrade from the newest release under load, and go back. /tmp/build has the packages of both.
 : "${configuration:?}"
 version=	# of the new packages; checks.sh sets it
-
-# Version 0.1.0 shipped broker.ini as a conffile with four partitions and no gateway. Version 1.0.0 left it as an obsolete one.
-plan_upgrades() {
-	local release state
-	while read -r release; do
-		plan+=("the_release_stores_records $release" the_manual_upgrades_it_and_keeps_records_partitions_and_ports
-			"the_manual_goes_back_to $release" a_new_installation_serves_the_partitions_that_a_purge_kept)
-	done </tmp/previous/versions
-	for state in unchanged edited linked; do
-		plan+=("an_upgrade_ends_the_conffile $state 0.1.0" "an_upgrade_ends_the_conffile $state 0.1.0 1.0.0")
-	done
-	plan+=(an_aborted_upgrade_keeps_the_configuration an_installation_after_a_removal_ends_the_conffile
-		an_unfinished_upgrade_can_be_repeated_undone_or_purged an_upgrade_keeps_a_configuration_written_meanwhile
-		an_upgrade_keeps_the_copy_of_an_interrupted_one an_upgrade_does_not_bring_back_a_deleted_configuration)
-}
+broker=
+previous=$(dpkg-deb -f /tmp/previous/logbroker_*.deb Version)
 
 # run_manual_command OPTION [SED_SCRIPT]: runs the manual's apt command with that option, and accepts each default answer.
 run_manual_command() {
@@ -30,150 +17,130 @@ describe_configuration() {
 	cat "$configuration"
 }
 
-the_configuration_is_kept() {
+# runs_version VERSION: both packages can report the same version of the programs, so this compares the program itself.
+runs_version() {
+	[ "$(dpkg-query -W -f '${Version}\n' logbroker liblogbroker0 liblogbroker-dev | uniq)" = "$1" ]
+	dpkg-deb --fsys-tarfile build/logbroker_"$1"_*.deb | tar -xO ./usr/sbin/logsupervisor | cmp - "/proc/$broker/exe"
 	describe_configuration | diff described -
-	[ ! -e "$configuration.dpkg-upgrade" ]
+	[ "$(list_ports)" = "$ports" ]
 }
 
-dpkg_lists_no_conffile() {
-	[ -z "$(dpkg-query -W -f '${Conffiles}' logbroker)" ]
+# Prints the numbers from 0 until the file "stop" exists, and keeps them in "sent". So each record contains its offset.
+count_up() {
+	local number=0
+	until [ -e stop ]; do
+		seq $number $((number + 49))
+		number=$((number + 50))
+		sleep 0.01
+	done | tee sent
 }
 
-a_purge_leaves_no_configuration() {
-	dpkg --purge logbroker
-	[ ! -e /etc/logbroker ]
+# Sends each number once. The file "posted" has those that the gateway has acknowledged.
+post_numbers() {
+	local number=0
+	until [ -e stop ]; do
+		number=$((number + 1))
+		if curl -fs -m 60 -d $number http://127.0.0.1:9094/topics/events/1; then
+			echo $number
+		else
+			sleep 0.1
+		fi
+	done >posted
 }
 
-# install_releases unchanged|edited|linked VERSION...: installs each over the one before, and leaves broker.ini in that state.
-install_releases() {
-	local release
-	dpkg --purge logbroker
-	for release in "${@:2}"; do
-		dpkg -i previous/logbroker_"$release"_*.deb
+# await_lines FILE COUNT
+await_lines() {
+	local deadline=$((SECONDS + 120))
+	until [ "$(wc -l <"$1")" -ge "$2" ]; do
+		[ $SECONDS -lt $deadline ]
+		sleep 0.1
 	done
-	if [ "$1" = edited ]; then
-		echo '; edited' >>"$configuration"
-		chown nobody:logbroker "$configuration"
-		chmod 640 "$configuration"
-	elif [ "$1" = linked ]; then
-		mv "$configuration" /etc/linked.ini
-		ln -s ../linked.ini "$configuration"
-	fi
-	describe_configuration >described
 }
 
-the_release_stores_records() {
-	rm -rf /var/lib/logbroker position*
-	install_releases unchanged "$1"
-	dpkg -i previous/liblogbroker*_"$1"_*.deb
+# Each client gets further, and a job of the installed tool continues from its checkpoint.
+the_load_continues() {
+	await_lines acknowledged $(($(wc -l <acknowledged) + 5000))
+	await_lines followed "$(wc -l <acknowledged)"
+	await_lines posted $(($(wc -l <posted) + 20))
+	logbroker consume --checkpoint position events/0 >>consumed
+	wc -l acknowledged posted
+}
+
+# The producer has no --retry, so it may not repeat a record.
+the_release_runs_under_load() {
+	rm -rf /var/lib/logbroker
+	dpkg -i previous/*.deb
+	sed -i 's/^events = 1$/events = 4/' "$configuration"
+	describe_configuration >described
 	start_service
 	ports=$(list_ports)
-	seq 4 | logbroker produce events
-	logbroker consume --checkpoint position events
-	seq 5 8 | logbroker produce -a forced events
-	stop_broker
+	runs_version "$previous"
+	touch acknowledged followed posted
+	count_up | logbroker produce --timeout 5m --offsets events/0 >acknowledged &
+	writers=($!)
+	post_numbers &
+	writers+=($!)
+	logbroker follow --timeout 5m --from 0 events/0 >followed &
+	follower=$!
+	the_load_continues
 }
 
-the_manual_upgrades_it_and_keeps_records_partitions_and_ports() {
+# Under systemd, postinst restarts the service. Until then, the old broker runs beside the new files.
+the_manual_upgrades_it() {
 	run_manual_command --reinstall
-	[ "$(logbroker --version)" = "logbroker $version" ]
 	dpkg -L logbroker | grep -x /usr/share/doc/logbroker/NEWS.gz
 	dpkg -L logbroker | grep -x /usr/share/doc/logbroker/UPGRADING.gz
-	the_configuration_is_kept
-	start_service
-	[ "$(list_ports)" = "$ports" ]
-	[ "$(logbroker consume --checkpoint position events | sort | xargs)" = '5 6 7 8' ]
-	seq 9 12 | logbroker produce -a forced events
+	[ "$(cksum <"/proc/$broker/exe")" != "$(cksum </usr/sbin/logsupervisor)" ]
+	the_load_continues
 	stop_broker
+	start_service
+	runs_version "$version"
+	the_load_continues
 }
 
-# The manual names the latest release. The edit makes dpkg ask about the conffile of 0.1.0.
-the_manual_goes_back_to() {
-	echo '; edited' >>"$configuration"
-	describe_configuration >described
-	logbroker verify /var/lib/logbroker
-	run_manual_command --allow-downgrades "s/_$(tail -1 previous/versions)_/_$1_/"
-	[ "$(dpkg-query -W -f '${Version}\n' logbroker liblogbroker0 liblogbroker-dev | uniq)" = "$1" ]
-	the_configuration_is_kept
-	start_service
-	[ "$(logbroker consume --checkpoint position events | sort -n | xargs)" = '9 10 11 12' ]
+the_manual_goes_back() {
 	stop_broker
+	[ -z "$(find /var/lib/logbroker/ -maxdepth 1 -name '*.journal')" ]
+	logbroker verify /var/lib/logbroker
+	run_manual_command --allow-downgrades "s/_[0-9.]*_/_${previous}_/"
+	start_service
+	runs_version "$previous"
+	the_load_continues
+}
+
+no_acknowledged_record_is_lost() {
+	local writer
+	touch stop
+	for writer in "${writers[@]}"; do
+		wait "$writer"
+	done
+	cut -f 2 acknowledged | cmp - sent
+	logbroker consume events/0 | cmp - sent
+	logbroker consume --checkpoint position events/0 | cat consumed - | cmp - sent
+	await_lines followed "$(wc -l <sent)"
+	kill "$follower"
+	cmp followed sent
+	logbroker consume events/1 >stored
+	sort -cnu stored
+	comm -23 <(sort posted) <(sort stored) | diff - /dev/null
+	logbroker consume events | sort >all
+	stop_broker
+	logbroker verify /var/lib/logbroker
 }
 
 a_new_installation_serves_the_partitions_that_a_purge_kept() {
 	dpkg -i logbroker_*.deb
-	a_purge_leaves_no_configuration
+	dpkg --purge logbroker
+	[ ! -e /etc/logbroker ]
 	dpkg -i next.deb
 	start_service
-	[ "$(logbroker consume events | wc -l)" -eq 12 ]
+	logbroker consume events | sort | cmp - all
 	stop_broker
 }
 
-# Takes the arguments of install_releases.
-an_upgrade_ends_the_conffile() {
-	install_releases "$@"
-	dpkg -i logbroker_*.deb
-	dpkg_lists_no_conffile
-	the_configuration_is_kept
-	a_purge_leaves_no_configuration
-}
-
-# dpkg aborts after preinst, because this package contains a file of another one.
-an_aborted_upgrade_keeps_the_configuration() {
-	install -D /dev/null next/usr/bin/curl
-	dpkg-deb -Znone -b next conflict.deb
-	install_releases edited 0.1.0
-	dpkg -i conflict.deb 2>&1 | tee output || true
-	grep -q 'trying to overwrite' output
-	[ "$(dpkg-query -W -f '${Version} ${Status}' logbroker)" = '0.1.0 install ok installed' ]
-	the_configuration_is_kept
-	dpkg --remove logbroker
-	dpkg -i conflict.deb 2>&1 | tee output || true
-	grep -q 'trying to overwrite' output
-	the_configuration_is_kept
-}
-
-an_installation_after_a_removal_ends_the_conffile() {
-	dpkg -i logbroker_*.deb
-	dpkg_lists_no_conffile
-	the_configuration_is_kept
-}
-
-an_unfinished_upgrade_can_be_repeated_undone_or_purged() {
-	local action
-	for action in '-i next.deb' '-i previous/logbroker_1.0.0_*.deb' '--remove logbroker'; do
-		install_releases edited 0.1.0
-		dpkg --unpack logbroker_*.deb
-		# shellcheck disable=SC2086 # an option and a pattern
-		dpkg $action
-		the_configuration_is_kept
-	done
-	install_releases edited 0.1.0
-	dpkg --unpack logbroker_*.deb
-	a_purge_leaves_no_configuration
-}
-
-an_upgrade_keeps_a_configuration_written_meanwhile() {
-	install_releases edited 0.1.0
-	dpkg --unpack logbroker_*.deb
-	echo '; new' >"$configuration"
-	dpkg --configure logbroker
-	[ "$(<"$configuration")" = '; new' ]
-	a_purge_leaves_no_configuration
-}
-
-an_upgrade_keeps_the_copy_of_an_interrupted_one() {
-	install_releases unchanged 0.1.0
-	echo '; saved' >"$configuration.dpkg-upgrade"
-	dpkg -i logbroker_*.deb
-	grep -rqx '; saved' /etc/logbroker
-	a_purge_leaves_no_configuration
-}
-
 an_upgrade_does_not_bring_back_a_deleted_configuration() {
-	install_releases unchanged 0.1.0
+	dpkg -i previous/logbroker_*.deb
 	rm "$configuration"
 	dpkg -i logbroker_*.deb
-	dpkg_lists_no_conffile
 	[ -z "$(ls /etc/logbroker)" ]
 }

@@ -29,6 +29,11 @@ property() {
 	systemctl show --value -p "$1" "${2:-logbroker}"
 }
 
+# runs_package FILE: the service runs the supervisor of this package. Two packages can report the same version of the programs.
+runs_package() {
+	dpkg-deb --fsys-tarfile "$1" | tar -xO ./usr/sbin/logsupervisor | cmp - "/proc/$(property MainPID)/exe"
+}
+
 # configure SECTION LINE: adds a line to a section of broker.ini.
 configure() {
 	sed -i "/^\[$1\]/a $2" /etc/logbroker/broker.ini

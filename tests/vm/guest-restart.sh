@@ -1,9 +1,6 @@
 # shellcheck shell=bash
 # Tests of the listening sockets that systemd keeps during a restart. They have an installation of their own.
 
-# The last release that cannot use stored sockets.
-release_without_store=1.2.0
-
 # listen_at ADDRESSES: sets the addresses of the gateway.
 listen_at() {
 	sed -i "/^\[gateway\]/,/^listen/s/^listen.*/listen = $1/" /etc/logbroker/broker.ini
@@ -36,14 +33,14 @@ replaces_supervisor() {
 	[ "$(property MainPID)" != "$pid" ]
 }
 
-the_restart_after_an_upgrade_fails_no_post() {
-	apt-get install -qy ./previous-logbroker_"$release_without_store"_*.deb
+an_upgrade_fails_no_post() {
+	apt-get install -qy ./previous-logbroker.deb
 	configure topics 'posts = 1'
 	systemctl restart logbroker
-	stores 0
-	under_posts apt-get install -qy ./first-logbroker.deb
 	stores 2
-	no_post_fails_in systemctl restart logbroker
+	no_post_fails_in apt-get install -qy ./first-logbroker.deb
+	runs_package first-logbroker.deb
+	stores 2
 }
 
 # add_topic NAME: follows the advice of the reload.
@@ -157,9 +154,8 @@ starts_that_keep_failing_refuse_clients() {
 }
 
 going_back_needs_no_stop() {
-	under_posts apt-get install -qy --allow-downgrades ./previous-logbroker_"$release_without_store"_*.deb
-	expect "^logbroker $release_without_store\$" logbroker --version
+	no_post_fails_in apt-get install -qy --allow-downgrades ./previous-logbroker.deb
+	runs_package previous-logbroker.deb
 	expect '^ok$' logbroker status --check
 	expect '^0$' property NRestarts
-	stores 0
 }

@@ -75,7 +75,7 @@ under_load() {
 	rm -f stop
 	trap 'touch stop' EXIT
 	[ -e sent ] || echo 0 >sent
-	count_up $(($(<sent) + 1)) | logbroker produce busy &
+	count_up $(($(<sent) + 1)) | logbroker produce ${producer_timeout:+--timeout "$producer_timeout"} busy &
 	producer=$!
 	await_busy_producer
 	"$@"
@@ -98,25 +98,29 @@ a_producer_continues_across_a_restart() {
 	under_load systemctl restart logbroker
 }
 
-a_producer_continues_across_the_upgrade_from() {
-	apt-get install -qy ./previous-*_"$1"_*.deb
+a_producer_continues_across_the_upgrade_from_the_release() {
+	apt-get install -qy ./previous-*.deb
 	configure topics 'busy = 1'
 	systemctl restart logbroker
 	cp /etc/logbroker/broker.ini previous.ini
 	seq 8 | logbroker produce events
 	under_load apt-get install -qy ./first-logbroker.deb ./first-liblogbroker*.deb
-	expect "^logbroker $(dpkg-deb -f first-logbroker.deb Version)\$" logbroker --version
-	expect '/logsupervisor$' readlink "/proc/$(property MainPID)/exe"
+	runs_package first-logbroker.deb
 	cmp previous.ini /etc/logbroker/broker.ini
 	logbroker consume events | sort | cmp - <(seq 8)
 	the_broker_is_healthy_and_has_its_records
 }
 
-going_back_starts_the_service_of() {
+go_back() {
 	systemctl stop logbroker
 	logbroker verify /var/lib/logbroker
-	apt-get install -qy --allow-downgrades ./previous-*_"$1"_*.deb
-	expect "^logbroker $1\$" logbroker --version
+	apt-get install -qy --allow-downgrades ./previous-*.deb
+}
+
+# The broker is down while apt runs, which is slow in the emulator.
+a_producer_continues_across_the_way_back() {
+	producer_timeout=10m under_load go_back
+	runs_package previous-logbroker.deb
 	the_broker_is_healthy_and_has_its_records
 }
 
@@ -128,7 +132,7 @@ remove_the_installation() {
 	userdel logbroker
 }
 
-# Earlier releases have no [gateway], and an upgrade must not open its port (2386 in hexadecimal).
+# Without [gateway], an upgrade must not open its port (2386 in hexadecimal).
 a_producer_continues_across_an_upgrade_that_keeps_broker_ini() {
 	sed -i '/^\[gateway\]/,/^$/d' /etc/logbroker/broker.ini
 	cp /etc/logbroker/broker.ini changed.ini

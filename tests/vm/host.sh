@@ -25,6 +25,14 @@ add_package() {
 	dpkg-deb --root-owner-group -Znone -b "$work/$name" "$work/next-$name.deb" >/dev/null
 }
 
+# add_previous DIRECTORY: copies the packages of tests/packages/previous.sh as previous-NAME.deb.
+add_previous() {
+	local package
+	for package in "$1"/*.deb; do
+		cp "$package" "$work/previous-$(dpkg-deb -f "$package" Package).deb"
+	done
+}
+
 # check COMMAND...: runs one test, and reports a failure in Check's format.
 check() {
 	checks=$((checks + 1))

@@ -30,10 +30,7 @@ kill_during_forced_writes() {
 
 : "${2:?usage: run.sh PREVIOUS PACKAGE...}"
 prepare_work
-mapfile -t releases <"$1/versions"
-for package in "$1"/*.deb; do
-	cp "$package" "$work/previous-${package##*/}"
-done
+add_previous "$1"
 for package in "${@:2}"; do
 	add_package "$package"
 	if [ "$(dpkg-deb -f "$package" Package)" = logbroker-kafka ]; then
@@ -47,7 +44,7 @@ machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here"/../../man/log
 trap machine_kill EXIT
 
 check machine_start
-check guest the_restart_after_an_upgrade_fails_no_post
+check guest an_upgrade_fails_no_post
 check guest adding_topics_fails_no_post
 check guest a_reinstall_fails_no_post
 check guest changes_of_another_address_fail_no_post
@@ -58,17 +55,13 @@ check guest starts_that_keep_failing_refuse_clients
 check guest going_back_needs_no_stop
 check guest remove_the_installation
 
-for release in "${releases[@]}"; do
-	check guest a_producer_continues_across_the_upgrade_from "$release"
-	if [ "$release" = "${releases[-1]}" ]; then
-		check guest the_tutorial_works_as_printed
-		check guest the_mailer_goes_from_three_processes_to_two
-		check guest a_restart_of_the_mailer_lets_its_child_finish
-		check guest remove_the_mailer
-		check guest going_back_starts_the_service_of "$release"
-	fi
-	check guest remove_the_installation
-done
+check guest a_producer_continues_across_the_upgrade_from_the_release
+check guest the_tutorial_works_as_printed
+check guest the_mailer_goes_from_three_processes_to_two
+check guest a_restart_of_the_mailer_lets_its_child_finish
+check guest remove_the_mailer
+check guest a_producer_continues_across_the_way_back
+check guest remove_the_installation
 
 check guest the_installed_service_runs_unprivileged_on_loopback
 check guest the_commands_of_the_readme_work

@@ -9,7 +9,7 @@ here=$(realpath "$(dirname "$0")")
 
 : "${2:?usage: stop.sh PREVIOUS PACKAGE}"
 prepare_work
-cp "$1/logbroker_$(tail -n 1 "$1/versions")"_*.deb "$work/previous-logbroker.deb"
+add_previous "$1"
 add_package "$2"
 cd "$work"
 mke2fs -q -t ext4 far-disk 256M
