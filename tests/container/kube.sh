@@ -119,16 +119,12 @@ serves() {
 }
 
 # Writes the acknowledged records that the broker lacks at their offsets to the file "lost".
-compare_ledger() {
+ledger_holds() {
 	serves
-	head -n "$(wc -l <ledger)" ledger | grep -vxFf written-off >acknowledged
+	head -n "$(wc -l <ledger)" ledger >acknowledged
 	in_broker logbroker consume events >stored </dev/null
 	awk 'FILENAME == "stored" { stored[FNR - 1] = $0; next } stored[$1] != $2' stored acknowledged >lost
 	echo "$(wc -l <lost) of $(wc -l <acknowledged) acknowledged records are lost"
-}
-
-ledger_holds() {
-	compare_ledger
 	[ ! -s lost ]
 }
 
@@ -532,7 +528,7 @@ group_outage() {
 run_group() {
 	group=$1 namespace=$1-$$
 	trap 'kill -KILL $(jobs -p); kubectl delete namespace "$namespace" --wait=false' EXIT
-	cd "$directory/work/$group" && touch said written-off && take_files && make_namespace || exit
+	cd "$directory/work/$group" && touch said && take_files && make_namespace || exit
 	"$top/tests/continuous/store_server.py" $node order >port &
 	store=$!
 	"$top/tests/container/kube_producer.py" "logbroker.$namespace.svc.cluster.local" >ledger &

@@ -15,7 +15,6 @@ def main() -> None:
     while time.monotonic() < end:
         record = f"r{time.monotonic_ns()}"
         try:
-            # The files of 1.12.0 allow only this name.
             connection.request("POST", "/topics/events/0", record, {"Host": "logbroker"})
             response = connection.getresponse()
             response.read()
