@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs one table of cases against the client libraries, each case on a real broker of its own.
 
-    LOGBROKER_BUILD=DIR tests/libraries/run.py [--keep] [--list] [--kafka] [--sample | --variants] [--release TREE]
+    LOGBROKER_BUILD=DIR tests/libraries/run.py [--keep] [--list] [--kafka] [--sample | --variants]
                                                [LANGUAGE | [LANGUAGE]:CASE]...
 
 LANGUAGE is python, asyncio, go or node. CASE may be a pattern:
@@ -148,20 +148,19 @@ def can_run(cell: Cell, obstacle: str) -> bool:
     return examples.can_run(str(cell), "needs root" if cell.entry.needs_root and os.geteuid() != 0 else obstacle, needs)
 
 
-def run_table(cells: list[Cell], scratch: Path, with_race: bool, release: Path | None) -> list[tuple[str, str]]:
+def run_table(cells: list[Cell], scratch: Path, with_race: bool) -> list[tuple[str, str]]:
     """Prints the skipped cases. Returns the name and reason of each failure."""
-    sources = release / "tests/libraries" if release else HERE
-    built = Path(os.environ["LOGBROKER_BUILD"], "tests/libraries", release.name if release else "")
-    python = [sys.executable, "-S", f"{sources}/python/driver.py"]  # -S starts faster
+    built = Path(os.environ["LOGBROKER_BUILD"], "tests/libraries")
+    python = [sys.executable, "-S", f"{HERE}/python/driver.py"]  # -S starts faster
     go = f"{built}/go-driver{'-race' * with_race}"
-    DRIVERS.update(python=python, asyncio=[*python, "--async"], go=[go], node=["node", f"{sources}/node/driver.mjs"])
+    DRIVERS.update(python=python, asyncio=[*python, "--async"], go=[go], node=["node", f"{HERE}/node/driver.mjs"])
     os.environ.update(GORACE="atexit_sleep_ms=0", DRIVER_CACHE=f"{built}/pycache")
     launcher = Launcher({str(cell): partial(run_inside, cell, scratch) for cell in cells}, CASE_SECONDS)
     cells = sorted((cell for cell in cells if can_run(cell, launcher.obstacle)), key=lambda cell: -cell.entry.seconds)
     if any(cell.language == "go" or cell.entry.all_drivers for cell in cells):
         on_disk = os.environ | {"TMPDIR": os.environ["LOGBROKER_BUILD"], "GOGC": "400"}  # its files would fill a small /dev/shm
         flags = ["-race"] if with_race else ["-tags=netgo", "-gcflags=all=-N -l -dwarf=false"]  # quick with an empty cache
-        if subprocess.call(["go", "build", "-buildvcs=false", *flags, "-o", go], cwd=sources / "go", env=on_disk):
+        if subprocess.call(["go", "build", "-buildvcs=false", *flags, "-o", go], cwd=HERE / "go", env=on_disk):
             sys.exit("run.py: error: the driver for Go does not build")
     if any(cell.way in NGINX for cell in cells):
         prepare_nginx(scratch / "nginx")
@@ -177,8 +176,6 @@ def main() -> int:
     parser.add_argument("--kafka", action="store_true", help="add the cases on Kafka; ./runtests libraries builds their programs")
     parser.add_argument("--sample", action="store_true", help="run only a few quick rows, without Go's race detector")
     parser.add_argument("--variants", action="store_true", help="run the further mishaps, shared-* and kafka-nginx-* instead")
-    parser.add_argument("--release", type=lambda name: Path(name).resolve(), metavar="TREE",
-                        help="use the libraries and drivers of that source tree, without Go's race detector")
     parser.add_argument("cases", nargs="*", metavar="LANGUAGE:CASE")
     options = parser.parse_args()
     if not options.list:
@@ -188,8 +185,7 @@ def main() -> int:
     if options.list:
         print(*cells, sep="\n")
         return 0
-    with_race = not options.sample and not options.release
-    return examples.report("libraries", len(cells), run_table(cells, Path.cwd(), with_race, options.release))
+    return examples.report("libraries", len(cells), run_table(cells, Path.cwd(), with_race=not options.sample))
 
 
 if __name__ == "__main__":
