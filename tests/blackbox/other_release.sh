@@ -19,10 +19,10 @@ start_installed() {
 	start_broker
 }
 
-# As a package manager does, this replaces the files and leaves the processes running.
+# As a package manager does, this replaces the files and leaves the processes running. Only the last character differs.
 install_other_release() {
-	sed -i "s/${version//./\\.}/0${version:1}/g" bin/*
-	[[ $(bin/logsupervisor --version) == *" 0${version:1}" ]]
+	sed -i "s/${version//./\\.}/${version%?}x/g" bin/*
+	[[ $(bin/logsupervisor --version) == *" ${version%?}x" ]]
 }
 
 # find_child NAME

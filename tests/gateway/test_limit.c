@@ -57,11 +57,16 @@ START_TEST(each_request_gets_its_answer)
 }
 END_TEST
 
-START_TEST(ignore_parameters_cannot_switch_the_limit_off)
+START_TEST(ignore_parameters_switches_off_no_known_parameter)
 {
-	start_filled(&(struct broker_config){ .gateway = "ignore_parameters = limit\n", .topics = "t = 3\n", .in_memory = true });
+	start_filled(&(struct broker_config){ .gateway = "ignore_parameters = until on_gap limit reader key_delim\n",
+	    .topics = "t = 3\n", .in_memory = true });
 	ck_assert_str_eq(read_topic("limit=1&partitions=2", 200), "c0\n");
 	read_topic("limit=x&partitions=2", 400);
+	read_topic("until=x", 400);
+	read_topic("on_gap=x", 400);
+	read_topic("reader=", 400);
+	web_expect_answer("POST /topics/t?key_delim=", NULL, "a:1", 400, "key_delim");
 	end_test();
 }
 END_TEST
@@ -223,7 +228,7 @@ main(void)
 	TCase *limit = unit_add_case(suite, "limit", 120);
 
 	tcase_add_test(limit, each_request_gets_its_answer);
-	tcase_add_test(limit, ignore_parameters_cannot_switch_the_limit_off);
+	tcase_add_test(limit, ignore_parameters_switches_off_no_known_parameter);
 	tcase_add_loop_test(limit, limit_0_gives_a_start_that_later_records_do_not_move, 0, sizeof(starts) / sizeof(starts[0]));
 	tcase_add_test(limit, the_partitions_take_turns);
 	tcase_add_test(limit, a_read_asks_only_the_partitions_that_it_needs);
