@@ -107,6 +107,7 @@ EXEMPT = {
     Display("logbroker-operations.7", "ls $work/kept"): "tests/blackbox/salvage.sh runs it, with typos and a failed export",
     Session("logbroker-backup.7", "logbroker dump"): "tests/vm/backup.sh runs it, and the row salvage has the mishaps",
     Display("logbroker-performance.7", "linger  writes/s"): "a table of figures",
+    Display("logbroker-performance.7", "local disk"): "a table of figures",
     Session(TOOL, "| cmp - access.log"): "a comparison, which fails if a record is missing",
     Session(TOOL, "tail -n 100"): "shows an option to a person at a terminal",
     Display(TOOL, "delaycompress"): "settings, which tests/blackbox/rotation.sh gives to logrotate",
