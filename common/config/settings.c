@@ -324,11 +324,14 @@ check_flush_key(const struct settings *settings, int k, const char *path, FILE *
 {
 	bool is_inherited[] = { [LOG_VISIBLE_WRITTEN] = false, [LOG_VISIBLE_DURABLE] = false };
 
-	for (const struct settings_topic *topic = settings->topics; topic < settings->topics + settings->topic_count; topic++)
+	for (int32_t i = 0; i < settings->topic_count; i++) {
+		const struct settings_topic *topic = &settings->topics[i];
+
 		if (!is_set(topic->sources, k))
 			is_inherited[topic->log.visibility] = true;
 		else if (topic->log.visibility == LOG_VISIBLE_DURABLE)
 			print_unused_flush_key(&topic->sources[k], defaults_key(k), path, to);
+	}
 	if (is_inherited[LOG_VISIBLE_DURABLE] && !is_inherited[LOG_VISIBLE_WRITTEN])
 		print_unused_flush_key(&settings->sources[k], defaults_key(k), path, to);
 }
