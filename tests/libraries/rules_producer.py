@@ -61,7 +61,7 @@ def batches_grow_to_a_mebibyte_while_the_answers_are_quick(scene: Scene) -> None
         forward(request)
 
     scene.proxy.otherwise = forward_after_a_flush
-    size = find_largest_batch(scene, 2_000_000, 6000)
+    size = find_largest_batch(scene, 2_000_000, 4500)  # the mock of Kafka keeps only 5 MB
     check(256 << 10 < size <= 1 << 20, f"the largest request has {size} bytes")
 
 
