@@ -16,6 +16,7 @@
 
 #include "client/gateway/site.h"
 #include "common/config/cgroup.h"
+#include "common/config/guard.h"
 #include "common/service/peers.h"
 
 enum {
@@ -232,19 +233,6 @@ on_readable(evutil_socket_t fd, short what, void *context)
 
 /* ---- all clients ---- */
 
-static bool
-is_on_loopback(int fd)
-{
-	union { struct sockaddr any; struct sockaddr_in v4; struct sockaddr_in6 v6; } local = { 0 };
-	const struct in6_addr *v6 = &local.v6.sin6_addr;
-
-	if (getsockname(fd, &local.any, &(socklen_t){ sizeof(local) }) != 0)
-		return true;
-	if (local.any.sa_family == AF_INET6)
-		return IN6_IS_ADDR_LOOPBACK(v6) || (IN6_IS_ADDR_V4MAPPED(v6) && v6->s6_addr[12] == IN_LOOPBACKNET);
-	return local.any.sa_family == AF_INET && ntohl(local.v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
-}
-
 static const char *
 name_busiest_client(void)
 {
@@ -279,7 +267,7 @@ client_add(int fd)
 	client->writing = site_check(event_new(site.base, fd, EV_WRITE | EV_PERSIST, on_writable, client));
 	client->http = site_check(http_new());
 	client->ticket = (struct roster_ticket){ .socket = fd, .is_http = true };
-	client->on_loopback = is_on_loopback(fd);
+	client->on_loopback = guard_is_on_loopback(fd);
 	client->active_ns = clock_now_ns();
 	LIST_INSERT_HEAD(&clients, client, entry);
 	site.board->connections = ++count_of_clients;

@@ -50,12 +50,8 @@ check_browser(struct exchange *exchange)
 	if (origin != NULL && !guard_allows_origin(site.rules->allow_origin, origin))
 		return REFUSE(403, "pages from '%.100s' are refused; %s to allow_origin in broker.ini", origin,
 		    strcmp(origin, "null") == 0 ? "serve the page over HTTP, and add its origin" : "add that");
-	if (host == NULL || guard_allows_host(site.rules->allow_host, host, site.rules->always_check_host))
-		return true;
-	if (site.rules->always_check_host)
+	if ((site.rules->always_check_host || exchange->client->on_loopback) && !guard_allows_host(site.rules->allow_host, host))
 		return REFUSE(403, GUARD_HOST_REFUSAL, host);
-	if (exchange->client->on_loopback)
-		return REFUSE(403, "Host '%.100s' is refused; use localhost, or add the name to allow_host in broker.ini", host);
 	return true;
 }
 

@@ -38,19 +38,38 @@ is_address(const char *name)
 }
 
 bool
-guard_allows_host(const char *allow_host, const char *host, bool any_address)
+guard_is_on_loopback(int socket_fd)
 {
-	size_t size = host[0] == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":");
-	char name[NAME_BYTES];
-	struct in_addr address;
+	union { struct sockaddr any; struct sockaddr_in v4; struct sockaddr_in6 v6; } local = { 0 };
+	const struct in6_addr *v6 = &local.v6.sin6_addr;
 
+	if (getsockname(socket_fd, &local.any, &(socklen_t){ sizeof(local) }) != 0)
+		return true;
+	if (local.any.sa_family == AF_INET6)
+		return IN6_IS_ADDR_LOOPBACK(v6) || (IN6_IS_ADDR_V4MAPPED(v6) && v6->s6_addr[12] == IN_LOOPBACKNET);
+	return local.any.sa_family == AF_INET && ntohl(local.v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+}
+
+bool
+guard_allows_host(const char *allow_host, const char *host)
+{
+	char name[NAME_BYTES];
+	const char *last_dot;
+	size_t size;
+
+	if (host == NULL)
+		return true;
+	size = host[0] == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":");
 	if (size >= sizeof(name))
 		return false;
 	memcpy(name, host, size);
 	name[size] = '\0';
-	if (any_address && is_address(name))
+	if (is_address(name) || guard_is_listed(allow_host, name))
 		return true;
-	if (inet_pton(AF_INET, name, &address) == 1 && ntohl(address.s_addr) >> 24 == IN_LOOPBACKNET)
-		return true;
-	return guard_is_listed("localhost localhost. [::1]", name) || guard_is_listed(allow_host, name);
+	if (size == 0 || name[0] == '[')
+		return false;
+	if (name[size - 1] == '.')
+		name[size - 1] = '\0';
+	last_dot = strrchr(name, '.');
+	return last_dot == NULL || guard_is_listed(".localhost .local .internal", last_dot);
 }

@@ -370,11 +370,12 @@ static bool
 check_host(const struct settings *settings, struct evhttp_request *request)
 {
 	const char *host = evhttp_request_get_host(request);
+	struct bufferevent *stream = evhttp_connection_get_bufferevent(evhttp_request_get_connection(request));
 	char text[2 * sizeof(GUARD_HOST_REFUSAL)];
 
-	if (settings == NULL || !settings->always_check_host)
+	if (settings == NULL || guard_allows_host(settings->allow_host, host))
 		return true;
-	if (host == NULL || guard_allows_host(settings->allow_host, host, true))
+	if (!settings->always_check_host && !guard_is_on_loopback(bufferevent_getfd(stream)))
 		return true;
 	snprintf(text, sizeof(text), GUARD_HOST_REFUSAL, host);
 	LOG_LIMITED(LOG_INFO, "a request to the HTTP listener got 403: %s", text);	/* Prometheus shows only the status */

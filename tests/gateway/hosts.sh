@@ -3,11 +3,12 @@
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
+etc=$(cd "$(dirname "$0")/../../etc" && pwd)
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
 
 # To the gateway, a Unix socket is like a container's address: it is not loopback.
-topics=$'t = 1\n[gateway]\nlisten = 127.0.0.1:0 unix:gateway.sock\nallow_host = broker'
+topics=$'t = 1\n[gateway]\nlisten = 127.0.0.1:0 unix:gateway.sock\nallow_host = proxy.test'
 supervisor=supervisor_with_pages
 
 supervisor_with_pages() {
@@ -31,28 +32,35 @@ answers() {
 	[ "$found" = "$2" ]
 }
 
-by_default_only_the_gateway_on_loopback_checks() {
+# only_public_names_that_are_not_listed_are_refused CHECK_HOST STATUSES
+only_public_names_that_are_not_listed_are_refused() {
+	local host
+	[ "$1" = loopback ] || topics+=$'\n'"check_host = $1"
 	start_broker
-	answers other.test '403 200 200'
-	answers 192.0.2.1 '403 200 200'
-	logsupervisor -T -f broker.ini | grep -q '^check_host = loopback'
+	for host in other.test:9094 other.test. proxy.test.other.test 192.0.2.1.other.test a.local.other.test other.notlocal \
+	    a.local.. '[other.test]' '[::1' "$(printf %0300d 0)"; do
+		answers "$host" "$2"
+		[ "$(grep -c 'is refused; .* allow_host in broker.ini' answers.err)" -eq "$(grep -o 403 <<<"$2" | wc -l)" ]
+	done
+	for host in localhost:9094 localhost. 127.0.0.1 192.0.2.1:80 '[::1]' '[2001:db8::1]:9094' broker:9094 a.localhost \
+	    pi.LOCAL. host.docker.internal:9094 PROXY.test:9094 ''; do
+		answers "$host" '200 200 200'
+	done
+	[ "$(ask other.test --unix-socket "$LOGBROKER_CONTROL" localhost/status)" = 200 ]
+	logsupervisor -T -f broker.ini | grep -q "^check_host = $1"
 	stop_broker
 }
 
-always_accepts_only_addresses_and_listed_names() {
-	local host
-	topics+=$'\ncheck_host = always'
-	start_broker
-	for host in localhost:9094 127.0.0.1 192.0.2.1:80 '[::1]' '[2001:db8::1]:9094' broker BROKER:9094 ''; do
-		answers "$host" '200 200 200'
-	done
-	for host in other.test:9094 broker.other.test 192.0.2.1.other.test '[other.test]' '[::1' "$(printf %0300d 0)"; do
-		answers "$host" '403 403 403'
-		[ "$(grep -c 'is refused, because check_host = always; .* allow_host in broker.ini' answers.err)" -eq 3 ]
-	done
-	[ "$(ask other.test --unix-socket "$LOGBROKER_CONTROL" localhost/status)" = 200 ]
-	logsupervisor -T -f broker.ini | grep -q '^check_host = always'
-	stop_broker
+# The image's broker.ini is the result of the Containerfile's sed command.
+the_image_and_compose_check_always_and_kubernetes_does_not() {
+	local edit
+	cp "$etc/broker.ini" image.ini
+	edit=$(sed -n '/^ *sed -i/,/[^\]$/ { s|/image/etc/logbroker/broker.ini|image.ini|; p }' "$etc/Containerfile")
+	sh -ec "$edit"
+	sed -n '/broker.ini: |/,/^---/s/^    //p' "$etc/kubernetes/logbroker.yaml" >kubernetes.ini
+	logsupervisor -T -f image.ini | grep -q '^check_host = always'
+	logsupervisor -T -f "$etc/compose/conf/broker.ini" | grep -q '^check_host = always'
+	logsupervisor -T -f kubernetes.ini | grep -q '^check_host = loopback'
 }
 
 the_http_listener_logs_few_of_its_refusals() {
@@ -68,7 +76,7 @@ the_http_listener_logs_few_of_its_refusals() {
 
 # a_listed_name_with_a_leading_dot_gets_a_warning LIST WARNINGS
 a_listed_name_with_a_leading_dot_gets_a_warning() {
-	topics=${topics/= broker/= $1}
+	topics=${topics/= proxy.test/= $1}
 	start_broker
 	stop_broker
 	[ "$(grep -c "broker.ini:[0-9]*: allow_host: .* not a host name" broker.err || :)" -eq "$2" ]
@@ -82,17 +90,18 @@ a_reload_applies_both_keys() {
 	await answers other.test '403 403 403'
 	sed -i 's/^allow_host.*/allow_host = other.test/' broker.ini
 	logbroker reload >reload.err
-	await answers broker '403 403 403'
+	await answers proxy.test '403 403 403'
 	answers other.test '200 200 200'
 	sed -i /^check_host/d broker.ini
 	logbroker reload >reload.err
-	await answers broker '403 200 200'
+	await answers proxy.test '403 200 403'
 	stop_broker
 }
 
 echo "Running suite(s): hosts"
-check by_default_only_the_gateway_on_loopback_checks
-check always_accepts_only_addresses_and_listed_names
+check only_public_names_that_are_not_listed_are_refused loopback '403 200 403'
+check only_public_names_that_are_not_listed_are_refused always '403 403 403'
+check the_image_and_compose_check_always_and_kubernetes_does_not
 check the_http_listener_logs_few_of_its_refusals
 check a_listed_name_with_a_leading_dot_gets_a_warning .example.test 1
 check a_listed_name_with_a_leading_dot_gets_a_warning broker,.example.test 1

@@ -138,7 +138,7 @@ static const struct browser_row {
 	{ "Host: other.test\r\n", { false, false, false } },
 	{ "Host: localhost.other.test\r\n", { false, false, false } },
 	{ "Host: 127.0.0.1.other.test\r\n", { false, false, false } },
-	{ "Host: none\r\n", { false, false, false } },
+	{ "Host: broker\r\n", { true, true, true } },
 	{ "Host: [\r\n", { false, false, false } },
 };
 

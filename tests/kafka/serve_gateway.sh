@@ -211,10 +211,10 @@ a_reload_changes_the_rules_of_both_and_nothing_else() {
 	configure 'mistake'
 	reload
 	answers 403 /topics/t/0 -d one
-	answers 403 /topics -H 'Host: 192.0.2.1'
-	configure 'check_host = always'
+	answers 403 /topics -H 'Host: other.example'
+	configure 'allow_host = other.example'
 	reload
-	await answers 200 /topics -H 'Host: 192.0.2.1'
+	await answers 200 /topics -H 'Host: other.example'
 	configure
 	reload
 	await answers 204 /topics/t/0 -d one

@@ -8,7 +8,9 @@ import { build } from "./broker.js";
 export const PHONE = { viewport: { width: 360, height: 740 }, hasTouch: true, isMobile: true };
 export const browser = await chromium.launch({
 	executablePath: process.env.CHROMIUM,
-	args: ["--disable-gpu", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
+	args: ["--disable-gpu", "--disable-quic", "--no-proxy-server",
+		"--host-resolver-rules=MAP other.test 127.0.0.1, MAP broker.internal 127.0.0.1, " +
+		"MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
 });
 
 /**

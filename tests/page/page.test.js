@@ -101,6 +101,21 @@ describe("the live page", { concurrency: 6 }, () => {
 		});
 	});
 
+	it("refuses a page under another site's name, but works under a private name", async (test) => {
+		const broker = await Broker.create(test, "events = 1\n[gateway]\nlisten = 127.0.0.1:0");
+		const { gateway } = await (await fetch(`${broker.url}status.json`)).json();
+		await withPage(broker.url.replace("127.0.0.1", "broker.internal"), {}, async (page) => {
+			const other = await browser.newPage();
+			for (const [address, path] of [[broker.http, "/status.json"], [gateway.listen[0], "/topics"]]) {
+				const answer = await other.goto(`http://${address.replace("127.0.0.1", "other.test")}${path}`);
+				assert.equal(answer.status(), 403);
+				await see(other, "body", "add the name to allow_host");
+			}
+			await other.close();
+			await see(page, "#health.good", "Healthy");
+		});
+	});
+
 	it("names a slow disk and the next step", async (test) => {
 		const broker = await Broker.create(test, "events = 1\n[topic events]\nvisibility = durable");
 		await broker.slowDownDisk();
