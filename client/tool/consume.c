@@ -42,6 +42,7 @@ struct consume {
 	struct waiting waiting;
 	struct wear wear;
 	struct timestamps timestamps;
+	struct command command;
 	struct printer printer;
 	bool starting;			/* the next position from the subscription is a partition's start */
 	int32_t first_added;		/* from here on, a partition without a position is new, so its removed records are lost */
@@ -153,13 +154,13 @@ advise_on_wear(int linger_ms)
 	return "the linger ends early, so raise --max-bytes or the broker's max_fetch_wait";
 }
 
-/* Only --exec saves after each batch. */
+/* Only --exec-batch saves after each batch. */
 static void
 say_wear(struct consume *consume, const struct lb_batch *batch)
 {
 	const struct options *options = consume->options;
 
-	if (options->exec == NULL || options->checkpoint == NULL || batch->lag != 0)
+	if (!options->exec_batch || options->checkpoint == NULL || batch->lag != 0)
 		return;
 	if (wear_count_save(&consume->wear, options->read_linger_ms, clock_now_ns()))
 		tool_say("%s was saved %d times within ten minutes, which wears out the disk; %s; --linger 0 silences this warning",
@@ -181,7 +182,7 @@ deliver(void *context, const struct lb_batch *batch)
 			consume->result = consume->printer.result;
 		return -1;
 	}
-	if (progress_update(&consume->progress, consume->options->exec != NULL) != 0) {
+	if (progress_update(&consume->progress, consume->options->exec_batch) != 0) {
 		consume->result = TOOL_INTERNAL;
 		return -1;
 	}
@@ -427,10 +428,12 @@ subscription_options(struct consume *consume)
 
 /* A connection for each partition takes a descriptor; what the system allows without asking is taken. */
 static void
-raise_descriptor_limit(struct rlimit *before)
+raise_descriptor_limit(void)
 {
-	if (getrlimit(RLIMIT_NOFILE, before) == 0)
-		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ before->rlim_max, before->rlim_max });
+	struct rlimit before;
+
+	if (getrlimit(RLIMIT_NOFILE, &before) == 0)
+		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ before.rlim_max, before.rlim_max });
 }
 
 /* ---- the loop ---- */
@@ -643,6 +646,20 @@ run(struct consume *consume)
 	return progress_finish(&consume->progress) == 0 ? result : TOOL_INTERNAL;
 }
 
+/* --linger and --max-bytes shape batches, so a command line with them probably wants --exec-batch. */
+static int
+prepare_command(struct consume *consume)
+{
+	const struct options *options = consume->options;
+
+	if (!options->exec_batch && (options->read_linger_ms >= 0 || options->max_bytes_given))
+		tool_say("--exec runs the command for each record, also with %s; for whole batches, use --exec-batch",
+		    options->max_bytes_given ? "--max-bytes" : "--linger");
+	if (command_prepare(&consume->command, options->exec_batch ? "--exec-batch" : "--exec", options->exec) != 0)
+		return TOOL_INTERNAL;
+	return TOOL_DONE;
+}
+
 int
 verb_consume(const struct options *options)
 {
@@ -654,14 +671,16 @@ verb_consume(const struct options *options)
 	result = progress_open(&consume.progress, options->checkpoint, consume.topic, &consume.output);
 	if (result == TOOL_DONE)
 		result = select_partitions(&consume);
+	if (result == TOOL_DONE && options->exec != NULL)
+		result = prepare_command(&consume);
 	if (result == TOOL_DONE && output_open(&consume.output, options->exec == NULL ? STDOUT_FILENO : -1) != 0)
 		result = TOOL_INTERNAL;
 	if (result != TOOL_DONE)
 		goto end;
 	output_watch_name(&consume.output);
 	consume.printer = (struct printer){ .options = options, .output = &consume.output, .progress = &consume.progress,
-		.timestamps = &consume.timestamps, .left = options->count };
-	raise_descriptor_limit(&consume.printer.descriptors);
+		.timestamps = &consume.timestamps, .command = &consume.command, .left = options->count };
+	raise_descriptor_limit();
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
 	consume.timestamps = (struct timestamps){ .options = options, .topic = consume.topic, .output = &consume.output };
@@ -669,6 +688,7 @@ verb_consume(const struct options *options)
 	timestamps_reset(&consume.timestamps);
 end:
 	free(consume.partitions);
+	command_free(&consume.command);
 	output_free(&consume.output);
 	progress_close(&consume.progress);
 	return result;

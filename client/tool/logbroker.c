@@ -27,10 +27,8 @@ static const struct verb verbs[] = {
 	    "  logbroker consume events/0 > copy.txt\n"
 	    "  logbroker consume --from -10 events/0\n"
 	    "  logbroker consume --from 1000 --to 2000 -o jsonl events/0\n"
-	    "  logbroker consume --checkpoint /var/lib/job/events events | job\n"
-	    "  # Run a job for each record:\n"
-	    "  logbroker consume --checkpoint /srv/job/pos events --exec '\n"
-	    "    while IFS= read -r line; do printf \"%s\\n\" \"$line\" | ./job || exit; done'\n",
+	    "  logbroker consume --checkpoint /srv/job/pos --exec ./job events\n"
+	    "  logbroker consume --checkpoint /srv/job/pos --exec-batch 'gzip >>all.gz' events\n",
 	    VERB_CONSUME, 1, 1, verb_consume },
 	{ "replay", "TOPIC[/PARTITION]", "the same as consume",
 	    "  logbroker replay --framing len32 events/0 > copy.len32\n",
@@ -38,8 +36,7 @@ static const struct verb verbs[] = {
 	{ "follow", "TOPIC[/PARTITION]", "write records to standard output as they arrive",
 	    "  logbroker follow events | grep ERROR\n"
 	    "  logbroker follow --from earliest -n 1 events\n"
-	    "  logbroker follow --checkpoint /srv/job/pos --linger 5s --exec ./job events\n"
-	    "  # That job gets many records at once; consume -h shows a job for each record.\n",
+	    "  logbroker follow --checkpoint /srv/job/pos --exec ./job events\n",
 	    VERB_FOLLOW, 1, 1, verb_consume },
 	{ "tail", "TOPIC[/PARTITION]", "write the last records to standard output",
 	    "  logbroker tail events\n"

@@ -60,7 +60,8 @@ struct options {
 	/* consume, replay, follow, tail */
 	const char *checkpoint;		/* a file; NULL: not given */
 	const char *selection;		/* of -p; see selection.h. NULL: not given */
-	const char *exec;		/* a shell command for each batch; NULL: not given */
+	const char *exec;		/* a shell command; NULL: not given */
+	bool exec_batch;		/* it runs for each batch, not for each record */
 	enum options_from from;
 	bool from_given;
 	enum options_from from_unkept;	/* with FROM_CHECKPOINT, when nothing is kept: EARLIEST or LATEST */

@@ -283,10 +283,25 @@ add_checkpoint(struct options *options, const char *value)
 }
 
 static const char *
-set_exec(struct options *options, const char *value)
+set_command(struct options *options, const char *value, bool batch)
 {
+	if (options->exec != NULL && options->exec_batch != batch)
+		return "--exec and --exec-batch cannot be combined; choose one";
+	options->exec_batch = batch;
 	options->exec = value;
 	return value[strspn(value, " \t\n")] == '\0' ? "must be a shell command" : NULL;
+}
+
+static const char *
+set_exec(struct options *options, const char *value)
+{
+	return set_command(options, value, false);
+}
+
+static const char *
+set_exec_batch(struct options *options, const char *value)
+{
+	return set_command(options, value, true);
 }
 
 static const char *
@@ -440,6 +455,8 @@ static const struct option option_table[] = {
 	{ "--times", NULL, VERB_TOPICS, FLAG(times), NULL,
 	    "show the times of the oldest and newest records, and the lag in seconds" },
 	{ "--exec", "COMMAND", VERB_READERS, SETTER(set_exec), NULL,
+	    "run COMMAND for each record, on its stdin; it counts as read after exit 0" },
+	{ "--exec-batch", "COMMAND", VERB_READERS, SETTER(set_exec_batch), NULL,
 	    "give each batch to COMMAND's stdin; all of it counts as read after exit 0" },
 	{ "--linger", "TIME", VERB_READERS, SETTER(set_read_linger), NULL,
 	    "at the end of a log, gather records for up to TIME, such as 5s [0]" },

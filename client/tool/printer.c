@@ -11,7 +11,6 @@
 #include "client/shared/framing.h"
 #include "client/shared/text.h"
 #include "client/shared/tool.h"
-#include "client/tool/command.h"
 #include "client/tool/verb.h"
 
 enum { WRITE_BYTES = 64 * 1024 };	/* The output is flushed at this size, so little is left to write after a signal. */
@@ -98,24 +97,32 @@ put_bracket(struct printer *printer, const char *bracket)
 		output_put(printer->output, bracket, strlen(bracket));
 }
 
-/* Returns false if a signal or a failure ended the batch early. A signal takes effect between two records. */
+/* Puts a record with its time. Returns false after a signal or a failure, so a signal takes effect between two records. */
+static inline bool
+put_next(struct printer *printer, const struct lb_batch *batch, const struct lb_record *record)
+{
+	if (tool_stopped())
+		return false;
+	if (record->offset >= printer->stamp.end_offset &&
+	    !timestamps_get(printer->timestamps, batch, record->offset, &printer->stamp)) {
+		printer->result = printer->timestamps->result;
+		return false;
+	}
+	put_record(printer, batch, record);
+	printer->left--;
+	printer->written++;
+	return true;
+}
+
+/* Returns false if a signal or a failure ended the batch early. */
 static bool
 write_batch(struct printer *printer, const struct lb_batch *batch)
 {
 	struct lb_record record = { 0 };
 
-	printer->stamp.end_offset = printer->options->times ? 0 : INT64_MAX;
 	while (printer->left > 0 && lb_batch_next(batch, &record)) {
-		if (tool_stopped())
+		if (!put_next(printer, batch, &record))
 			return false;
-		if (record.offset >= printer->stamp.end_offset &&
-		    !timestamps_get(printer->timestamps, batch, record.offset, &printer->stamp)) {
-			printer->result = printer->timestamps->result;
-			return false;
-		}
-		put_record(printer, batch, &record);
-		printer->left--;
-		printer->written++;
 		if (progress_add(printer->progress, batch->partition, &record) != 0) {
 			printer->result = TOOL_INTERNAL;
 			return false;
@@ -126,16 +133,36 @@ write_batch(struct printer *printer, const struct lb_batch *batch)
 	return output_flush(printer->output) == 0;
 }
 
+/* ---- commands ---- */
+
 static void
-warn_of_unread(struct printer *printer, const struct lb_batch *batch)
+advise_seek(const struct printer *printer, const char *purpose, const struct command_input *input, int64_t offset)
 {
-	if (printer->unread_said || !command_warn_of_unread(printer->output->fd, batch, printer->written))
-		return;
-	printer->unread_said = true;
-	if (printer->options->checkpoint != NULL)
-		tool_say("to repeat these records, stop this reader and run %s %s/%d --to %" PRId64,
-		    verb_format_seek(printer->options, printer->options->checkpoint), batch->topic, batch->partition,
-		    batch->base_offset);
+	const struct options *options = printer->options;
+
+	if (options->checkpoint != NULL)
+		tool_say("%s run %s %s/%d --to %" PRId64, purpose, verb_format_seek(options, options->checkpoint), input->topic,
+		    input->partition, offset);
+}
+
+/* Saves the earlier records when that is due, so that a kill during a slow command does not repeat them. */
+static int
+await_command(struct printer *printer, const struct command_input *input)
+{
+	struct progress *progress = printer->progress;
+	int saved = 0, result;
+
+	if (progress->unsaved && !command_wait_until(printer->command, progress->due_ns))
+		saved = progress_update(progress, true);
+	result = command_finish(printer->command, input);
+	if (result == TOOL_COMMAND)
+		advise_seek(printer, input->count == 1 ? "the next run repeats this record; to skip it," :
+		    "the next run repeats these records; to skip them all,", input, input->offset + input->count);
+	if (result == TOOL_DONE && input->count > 1 && !printer->unread_said && command_warn_of_unread(input)) {
+		printer->unread_said = true;
+		advise_seek(printer, "to repeat these records, stop this reader and", input, input->offset);
+	}
+	return saved == 0 ? result : TOOL_INTERNAL;
 }
 
 /*
@@ -143,19 +170,15 @@ warn_of_unread(struct printer *printer, const struct lb_batch *batch)
  * If the file is also standard error, we assume that it holds only messages.
  */
 static int
-run_command(struct printer *printer, const struct lb_batch *batch)
+run_command(struct printer *printer, const struct command_input *input)
 {
 	struct stat before = { 0 }, after = { 0 }, errors = { 0 };
 	int result;
 
 	fstat(STDOUT_FILENO, &before);
-	result = command_run(printer->options->exec, printer->output->fd, batch, printer->written, &printer->descriptors);
-	if (result == TOOL_DONE)
-		warn_of_unread(printer, batch);
-	if (result == TOOL_COMMAND && printer->options->checkpoint != NULL)
-		tool_say("the next run repeats these records; to skip them, run %s %s/%d --to %" PRId64,
-		    verb_format_seek(printer->options, printer->options->checkpoint), batch->topic, batch->partition,
-		    batch->base_offset + printer->written);
+	if (command_start(printer->command, input) != 0)
+		return TOOL_INTERNAL;
+	result = await_command(printer, input);
 	fstat(STDOUT_FILENO, &after);
 	fstat(STDERR_FILENO, &errors);
 	if (result != TOOL_DONE || after.st_size == before.st_size ||
@@ -164,32 +187,83 @@ run_command(struct printer *printer, const struct lb_batch *batch)
 	return output_check_name(printer->output) == 0 ? TOOL_DONE : TOOL_INTERNAL;
 }
 
-/* Returns true if the command has processed the batch. */
+/* The command of --exec-batch would take such a record for several. With --framing lines, the user accepts that. */
 static bool
-exec_batch(struct printer *printer, const struct lb_batch *batch)
+is_ambiguous(const struct options *options, const struct lb_record *record)
 {
+	return options->exec_batch && !options->framed && options->output == OPTIONS_OUTPUT_TEXT && record->bytes > 1 &&
+	    memchr(record->data, '\n', record->bytes - 1) != NULL;
+}
+
+/*
+ * Writes the input of one command, from *record on. Afterwards *record is the first record that it lacks, *more tells whether
+ * that exists, and *last is the last one that it has. Returns false after a signal or a failure.
+ */
+static bool
+write_input(struct printer *printer, const struct lb_batch *batch, struct lb_record *record, struct lb_record *last, bool *more)
+{
+	printer->written = 0;
+	put_bracket(printer, "[");
+	do {
+		if (!put_next(printer, batch, record))
+			return false;
+		if (printer->output->used >= WRITE_BYTES && output_flush(printer->output) != 0)
+			return false;
+		*last = *record;
+		*more = printer->left > 0 && lb_batch_next(batch, record);
+	} while (*more && printer->options->exec_batch && !is_ambiguous(printer->options, record));
+	put_bracket(printer, "]\n");
+	return output_flush(printer->output) == 0;
+}
+
+/* Runs one command; see write_input. Returns true if its records count as read. */
+static bool
+exec_next(struct printer *printer, const struct lb_batch *batch, struct lb_record *record, bool *more)
+{
+	struct command_input input = { command_open_input(printer->command), batch->topic, batch->partition, record->offset, 0 };
 	struct output *output = printer->output;
+	struct lb_record last;
 	bool whole;
 
-	output->fd = command_open_input();
-	if (output->fd < 0) {
+	if (input.fd < 0) {
 		printer->result = TOOL_INTERNAL;
 		return false;
 	}
-	printer->written = 0;
-	put_bracket(printer, "[");
-	whole = write_batch(printer, batch);
-	put_bracket(printer, "]\n");
-	whole = output_flush(output) == 0 && whole;
-	if (whole)
-		printer->result = run_command(printer, batch);
-	close(output->fd);
+	output->fd = input.fd;
+	whole = write_input(printer, batch, record, &last, more);
 	output->fd = -1;
-	if (whole && printer->result == TOOL_DONE)
+	output->used = 0;
+	input.count = printer->written;
+	if (whole)
+		printer->result = run_command(printer, &input);
+	close(input.fd);
+	if (!whole || printer->result != TOOL_DONE)
+		return false;
+	if (progress_add(printer->progress, batch->partition, &last) != 0 ||
+	    progress_update(printer->progress, printer->options->exec_batch) != 0)
+		printer->result = TOOL_INTERNAL;
+	return printer->result == TOOL_DONE;
+}
+
+/* Returns true if commands have processed the whole batch. */
+static bool
+exec_batch(struct printer *printer, const struct lb_batch *batch)
+{
+	struct lb_record record = { 0 };
+	bool more = printer->left > 0 && lb_batch_next(batch, &record);
+
+	while (more && !is_ambiguous(printer->options, &record))
+		if (!exec_next(printer, batch, &record, &more))
+			return false;
+	if (!more)
 		return true;
-	progress_discard(printer->progress);
+	tool_say("%s/%d: the record at offset %" PRId64 " has several lines, which the command would take for several records; "
+	    "use --exec or another --framing, or accept that with --framing lines", batch->topic, batch->partition, record.offset);
+	printer->result = TOOL_USAGE;
 	return false;
 }
+
+/* ---- the interface ---- */
 
 /* A batch without records only moves the position, after the records that are still in the pipe. */
 static bool
@@ -214,6 +288,7 @@ printer_deliver(struct printer *printer, const struct lb_batch *batch)
 {
 	if (batch->record_count == 0)
 		return pass_skip(printer, batch);
+	printer->stamp.end_offset = printer->options->times ? 0 : INT64_MAX;
 	return printer->options->exec != NULL ? exec_batch(printer, batch) : write_batch(printer, batch);
 }
 

@@ -1,12 +1,11 @@
 /*
- * Formats the records of a batch, and writes them to standard output or passes them to the command of --exec. It adds each
- * record to `progress`. It does not control the subscription.
+ * Formats the records of a batch, and writes them to standard output or passes them to a command. It adds the
+ * records to `progress`. It does not control the subscription.
  */
 #ifndef CLIENT_PRINTER_H
 #define CLIENT_PRINTER_H
 
-#include <sys/resource.h>
-
+#include "client/tool/command.h"
 #include "client/tool/options.h"
 #include "client/tool/progress.h"
 #include "client/tool/timestamps.h"
@@ -17,17 +16,17 @@ struct printer {
 	struct output *output;
 	struct progress *progress;
 	struct timestamps *timestamps;	/* used only with --times */
-	struct rlimit descriptors;	/* the command's RLIMIT_NOFILE */
+	struct command *command;	/* used only with --exec or --exec-batch */
 	int64_t left;			/* records that may still be delivered */
 	int result;			/* enum tool_exit of a failure that was reported */
-	int64_t written;		/* records in the output; with --exec, in this batch */
+	int64_t written;		/* records in the output; with a command, in its input */
 	bool unread_said;		/* the warning about a partly read batch was printed */
 	struct timestamp stamp;		/* the current record's time */
 	char json_head[LB_TOPIC_NAME_MAX + 80];	/* a record's JSON up to the last two digits of its offset */
 	size_t json_head_bytes;
 };
 
-/* Opens the array of -o json. With --exec, each batch has its own array instead. */
+/* Opens the array of -o json. Each command gets its own array instead. */
 void printer_begin(struct printer *printer);
 
 /* Returns false after a signal, after a failure that sets `result`, and when the output has closed or failed. */

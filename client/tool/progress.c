@@ -69,12 +69,6 @@ progress_add(struct progress *progress, int32_t partition, const struct lb_recor
 	return 0;
 }
 
-void
-progress_discard(struct progress *progress)
-{
-	progress->count = 0;
-}
-
 /* Counts the written records as read, except for those in the last unread_bytes. */
 static int
 move_positions(struct progress *progress, int unread_bytes)

@@ -28,8 +28,6 @@ void progress_close(struct progress *progress);
 int progress_start(struct progress *progress, int32_t partition, int64_t offset);
 /* Notes the record that was just put into the output, or the last skipped offset as a record of 0 bytes. */
 int progress_add(struct progress *progress, int32_t partition, const struct lb_record *record);
-/* Forgets the pending records, so that the next run reads them again. */
-void progress_discard(struct progress *progress);
 /* Moves the positions past the records that were read. Saves them once a second, or now if `at_once`. */
 int progress_update(struct progress *progress, bool at_once);
 /* Waits until the pipe is empty, or its reader is gone or stalled; then saves. */

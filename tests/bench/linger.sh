@@ -9,7 +9,7 @@ start_follower() {
 	local command=(logbroker follow --checkpoint position --since @0 --linger "$2s" t)
 	case $1 in
 	tool) ;;
-	exec) command+=(--exec cat) ;;
+	exec) command+=(--exec-batch cat) ;;
 	*) command=("$PWD/reader-$1" "http://127.0.0.1:$port/topics/t" follow "$2") ;;
 	esac
 	mkfifo records
@@ -42,7 +42,7 @@ alternate_lingers() {
 # show_lingers GOAL: only a goal for the ratio brings a ratio.
 show_lingers() {
 	local name baseline=
-	local -A tool_name=([tool]=follow [exec]='follow --exec cat')
+	local -A tool_name=([tool]=follow [exec]='follow --exec-batch cat')
 	for name in tool exec "${languages[@]}"; do
 		[[ $1 != *x ]] || baseline=${name}0
 		show "${name}0" "${tool_name[$name]:-${language_name[$name]}}"

@@ -21,7 +21,7 @@ produce_singly() {
 start_reader() {
 	start_broker
 	produce_singly a
-	logbroker "$@" --exec xargs t >batches.err 2>reader.err &
+	logbroker "$@" --exec-batch xargs t >batches.err 2>reader.err &
 	reader=$!
 	await grep -qs a batches.err
 }
@@ -106,7 +106,7 @@ a_wrong_time_is_named() {
 frequent_saves_warn_once() {
 	start_broker
 	produce_singly a
-	logbroker follow --since 1h -n 1210 --exec 'echo a' "${@:2}" t 2>reader.err |
+	logbroker follow --since 1h -n 1210 --exec-batch 'echo a' "${@:2}" t 2>reader.err |
 	    logbroker produce --linger 0 t
 	if [ -z "$1" ]; then
 		has_status 1 grep linger reader.err
@@ -118,7 +118,7 @@ frequent_saves_warn_once() {
 a_backlog_never_warns() {
 	start_broker
 	seq 1001 2210 | logbroker produce t
-	logbroker follow --from earliest --checkpoint position -n 1210 --max-bytes 12 --exec : t 2>reader.err
+	logbroker follow --from earliest --checkpoint position -n 1210 --max-bytes 12 --exec-batch : t 2>reader.err
 	has_status 1 grep linger reader.err
 }
 

@@ -38,7 +38,7 @@ run_pipeline() {
 	start_broker
 	mkfifo feed
 	: >out
-	logbroker follow --from earliest --checkpoint cp --exec 'cat >>out' t 2>follow.err &
+	logbroker follow --from earliest --checkpoint cp --exec-batch 'cat >>out' t 2>follow.err &
 	follower=$!
 	logbroker produce "$@" t <feed 2>produce.err &
 	producer=$!

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Outputs, checkpoints and backups that are renamed or removed while the tool runs.
-# shellcheck disable=SC2317,SC2016 # check and await call the functions; "$" in single quotes is for --exec
+# shellcheck disable=SC2317,SC2016 # check and await call the functions; "$" in single quotes is for --exec-batch
 set -u
 # shellcheck source=tests/kit/shell.sh
 . "${srcdir:-.}/tests/kit/shell.sh"
@@ -79,7 +79,7 @@ a_command_that_prints_nothing_needs_no_output() {
 	start_broker
 	seq 2 | logbroker produce t
 	# shellcheck disable=SC2094
-	logbroker consume --checkpoint pos --exec 'rm out; cat >>kept' t >out
+	logbroker consume --checkpoint pos --exec-batch 'rm out; cat >>kept' t >out
 	position_is 2
 	stop_broker
 }
@@ -87,7 +87,7 @@ a_command_that_prints_nothing_needs_no_output() {
 a_command_outlives_its_file_of_messages() {
 	start_broker
 	seq 2 | logbroker produce t
-	logbroker consume --checkpoint pos --exec 'rm out; cat >>kept; echo done' t >out 2>&1
+	logbroker consume --checkpoint pos --exec-batch 'rm out; cat >>kept; echo done' t >out 2>&1
 	position_is 2
 	stop_broker
 }
@@ -196,7 +196,7 @@ the_recipe_of_the_manual_keeps_the_lines_of_two_writers() {
 
 check a_removed_output_ends_a_follower rm --checkpoint pos
 check a_removed_output_ends_a_follower replace --checkpoint pos
-check a_removed_output_ends_a_follower rm --checkpoint pos --exec cat
+check a_removed_output_ends_a_follower rm --checkpoint pos --exec-batch cat
 check a_removed_output_ends_a_follower rm
 check unsaved_records_of_a_removed_output_repeat
 check a_renamed_output_gets_the_records

@@ -714,7 +714,7 @@ write_below(const struct broker *of, const char *name, const char *text)
 	free(path);
 }
 
-/* The programs of the build, in a directory to work in, and a stand-in for jq. */
+/* The programs of the build, in a directory to work in, and stand-ins for jq and ./job. */
 static void
 put_preamble(struct wire_bytes *script)
 {
@@ -723,6 +723,7 @@ put_preamble(struct wire_bytes *script)
 	broker_build_path("logbroker", program, sizeof program);
 	*strrchr(program, '/') = '\0';
 	snprintf(lines, sizeof lines, "cd %s\nPATH=%s:$PATH\njq() { grep payload >/dev/null; }\n"
+	    "[ -e job ] || { echo cat >job; chmod +x job; }\n"
 	    "export LOGBROKER_ADDR=unix:%s LOGBROKER_CONTROL=%s\n", broker.directory, program, broker.unix_path, broker.control_path);
 	put_text(script, lines);
 }

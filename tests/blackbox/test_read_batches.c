@@ -4,7 +4,7 @@
 static const struct script scripts[] = {
 	{ "--memory limits the size of a batch",
 	    "seq 100000 120000 >in; logbroker produce -p 0 t2 <in\n"
-	    "logbroker replay --memory 64K --exec 'test $(tee -a out | wc -c) -le 32768' t2 && cmp in out; echo exit $?\n"
+	    "logbroker replay --memory 64K --exec-batch 'test $(tee -a out | wc -c) -le 32768' t2 && cmp in out; echo exit $?\n"
 	    "logbroker replay --memory 63K t2; echo exit $?",
 	    "exit 0\nexit 2\n", "at least 64KiB" },
 	{ "JSON has every offset, in batches that begin anywhere",

@@ -187,7 +187,7 @@ START_TEST(a_backlog_of_many_answers_keeps_its_times)
 		append_records(i % PARTITIONS, 1);
 		move_clock(5);
 	}
-	run_tool(&run, address, "consume t --times --memory 64KiB --checkpoint kept -n 500 --exec cat", "", 0);
+	run_tool(&run, address, "consume t --times --memory 64KiB --checkpoint kept -n 500 --exec-batch cat", "", 0);
 	ck_assert_int_eq(check_lines(false), 500);
 	run_tool(&run, address, "consume t --times --checkpoint kept", "", 0);
 	ck_assert_int_eq(check_lines(false), 100);
@@ -239,7 +239,7 @@ follow_into_an_outage(const char *timeout)
 	start_broker(NULL);
 	append_records(0, LARGE_BATCH);
 	procs_write_file("hold", script, strlen(script));
-	snprintf(command, sizeof(command), "follow t/0 --from earliest -n %d --times --exec sh\thold --timeout %s",
+	snprintf(command, sizeof(command), "follow t/0 --from earliest -n %d --times --exec-batch sh\thold --timeout %s",
 	    LARGE_BATCH + 1, timeout);
 	run_start_held(&run, address, command, -1);
 	ck_assert(run_wait_output(&run, (size_t)LARGE_BATCH * PAYLOAD_BYTES));

@@ -7,7 +7,7 @@ static const struct script scripts[] = {
 	{ "a slow pipe or command causes no timeout",
 	    "seq -f %0999g 100 | logbroker produce -p 0 t2; seq -f %0999g 5900 | logbroker produce -p 1 t2\n"
 	    "set -- paced logbroker consume --max-bytes 7MiB --timeout 2 t2\n"
-	    "$@ --exec '[ -e slept ] || sleep 2.6; touch slept; cat' | wc -l &\n"
+	    "$@ --exec-batch '[ -e slept ] || sleep 2.6; touch slept; cat' | wc -l &\n"
 	    "$@ | { read -r line; sleep 2.6; { echo; cat; } | wc -l; }; wait",
 	    "6000\n6000\n", NULL },
 	{ "a connection closed while the output was blocked is made again",

@@ -12,7 +12,7 @@ static const struct script scripts[] = {
 	{ "sizes have decimal and binary units",
 	    "seq -f %02g 0 99 >in; logbroker produce t in in\n"
 	    "for size in 1000 1kB 1K 1KiB '1.5 KiB'; do\n"
-	    "  logbroker consume --max-bytes \"$size\" --exec 'wc -l; false' t\n"
+	    "  logbroker consume --max-bytes \"$size\" --exec-batch 'wc -l; false' t\n"
 	    "done",
 	    "100\n100\n102\n102\n153\n", NULL },
 	{ "times have fractions, words and several units",

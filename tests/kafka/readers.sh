@@ -119,7 +119,7 @@ a_report_without_kafka_is_incomplete() {
 # Three of these records fill a request.
 a_follower_gathers_records() {
 	start_serve a
-	logbroker follow --from earliest -n 4 --linger 1h --max-bytes 27 --exec xargs t/0 >batches.err &
+	logbroker follow --from earliest -n 4 --linger 1h --max-bytes 27 --exec-batch xargs t/0 >batches.err &
 	await grep -q a batches.err
 	for record in b c d; do
 		echo $record | logbroker produce t/0

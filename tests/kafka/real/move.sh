@@ -33,7 +33,7 @@ consumers_get_every_record_once() {
 	new_topic 4 "record_format = $1"
 	start_broker
 	sed -i "s/^listen = .*/listen = $address/" broker.ini
-	logbroker follow --from earliest --checkpoint checkpoint --exec 'cat >>followed' "$topic" 2>follow.err &
+	logbroker follow --from earliest --checkpoint checkpoint --exec-batch 'cat >>followed' "$topic" 2>follow.err &
 	follower=$!
 	mirror_under_load_until_the_producer_stops
 	run_verb verify >verify.err
