@@ -32,7 +32,8 @@ declare -A may_include=(
 	[client/tool]='client/shared/|logbroker.h'
 	[client/tool/offline]='worker/(storage|recovery)/|client/shared/|client/tool/(control|options|verb).h'
 	[client/tool/backup]='worker/(storage|recovery)/|client/shared/|client/tool/(control|options|verb).h'
-	[client/tool/continuous]='worker/storage/|client/shared/|client/tool/(backup/|(control|options|verb|seek/holders).h)'
+	[client/tool/continuous]='worker/(storage|recovery)/|client/shared/|'\
+'client/tool/(backup/|(control|options|verb|seek/holders).h)'
 	[client/tool/seek]='client/shared/|client/tool/(checkpoint|fingerprint|follower|options|selection|shares|verb).h'
 	[client/tool/bench]='logbroker.h|client/shared/|client/tool/(control|options|verb).h'
 	[client/shipper]='logbroker.h'

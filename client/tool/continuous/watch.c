@@ -24,16 +24,16 @@ watch_has_stop(const struct watch *watch)
 	return watch->stop.wall_ns != 0;
 }
 
-bool
-watch_is_same_stop(const struct stopped_stamp *a, const struct stopped_stamp *b)
+static bool
+is_same_stop(const struct stopped_stamp *a, const struct stopped_stamp *b)
 {
 	return a->wall_ns == b->wall_ns && a->sum == b->sum;
 }
 
 bool
-watch_is_used_stop(const struct watch *watch, const struct watch_sight *sight)
+watch_is_same_sight(const struct watch_sight *a, const struct watch_sight *b)
 {
-	return watch->is_stop_used && watch_is_same_stop(&sight->stop, &watch->stop);
+	return a->state == b->state && is_same_stop(&a->stop, &b->stop);
 }
 
 /* An unreadable file keeps its earlier sum. */
@@ -53,64 +53,79 @@ sum_data_dir_lines(const struct watch *watch)
 	return sum;
 }
 
-static enum watch_phase
+/* Returns WATCH_UNMET if nothing listens. */
+static enum watch_state
 ask_readiness(const struct options *options)
 {
 	struct control_answer answer = { 0 };
-	enum watch_phase phase;
+	enum watch_state state;
 	int result;
 
 	tool_mute(true);
 	result = control_ask(options, "GET", "/readyz", false, &answer);
 	tool_mute(false);
 	if (result == TOOL_TIMEOUT || answer.status == HTTP_UNAVAILABLE)
-		phase = WATCH_CHANGING;
+		state = WATCH_CHANGING;
 	else if (result == TOOL_DONE)
-		phase = WATCH_READY;
+		state = WATCH_READY;
 	else
-		phase = control_is_listening(options) ? WATCH_FAILING : WATCH_GONE;
+		state = control_is_listening(options) ? WATCH_FAILING : WATCH_UNMET;
 	control_free(&answer);
-	return phase;
+	return state;
+}
+
+static enum watch_state
+judge_clean_stop(const struct watch *watch, const struct stopped_stamp *stamp)
+{
+	bool is_new = stamp->wall_ns > watch->stop.wall_ns;
+	bool has_moved = sum_data_dir_lines(watch) != watch->data_dir_sum;
+
+	if (!is_new && !is_same_stop(stamp, &watch->stop))
+		return WATCH_ALTERED;
+	if (is_new || watch->copy == WATCH_NO_COPY)
+		return has_moved ? WATCH_MOVED : WATCH_STOPPED;
+	if (has_moved)
+		return WATCH_COPIED_MOVED;
+	return watch->copy == WATCH_WHOLE_COPY ? WATCH_COPIED : WATCH_COPIED_LATE;
 }
 
 struct watch_sight
 watch_look(const struct watch *watch)
 {
-	struct watch_sight sight = { .phase = ask_readiness(watch->options) };
+	struct watch_sight sight = { .state = ask_readiness(watch->options) };
 	struct source left = { 0 };
 	struct stopped_stamp stamp;
 	enum stopped_result result;
 
-	if (sight.phase != WATCH_GONE)
+	if (sight.state != WATCH_UNMET || !watch_has_answer(watch))
 		return sight;
 	result = stopped_read(&watch->answer, &left, &stamp);
 	source_free(&left);
+	if (result == STOPPED_CLEANLY)
+		return (struct watch_sight){ judge_clean_stop(watch, &stamp), stamp };
 	if (result == STOPPED_LOCKED)
-		sight.phase = WATCH_CHANGING;
-	if (result != STOPPED_CLEANLY)
-		return sight;
-	sight.phase = sum_data_dir_lines(watch) == watch->data_dir_sum ? WATCH_STOPPED : WATCH_MOVED;
-	sight.stop = stamp;
+		sight.state = WATCH_CHANGING;
+	else
+		sight.state = watch_has_stop(watch) ? WATCH_ALTERED : WATCH_CRASHED;
 	return sight;
 }
 
 void
-watch_explain(const struct watch *watch, const struct watch_sight *sight)
+watch_explain(const struct watch *watch, enum watch_state state)
 {
 	const char *advice = "start the broker and the backup again, and then stop the broker first";
-	bool is_down = sight->phase == WATCH_GONE || sight->phase == WATCH_STOPPED;
 
-	if (sight->phase == WATCH_CHANGING)
+	if (state == WATCH_CHANGING)
 		tool_say("the broker at %s has not finished its start or stop within --timeout, or another program holds its lock",
 		    watch->options->control);
-	else if (sight->phase == WATCH_MOVED)
+	else if (state == WATCH_MOVED || state == WATCH_COPIED_MOVED)
 		tool_say("data_dir in %s has changed, so a broker may have run in another directory; %s", watch->answer.config,
 		    advice);
-	else if (sight->phase == WATCH_GONE && !watch_has_answer(watch))
+	else if (state == WATCH_UNMET)
 		tool_say("this run of the backup has not reached the broker's data directory; if --control is right, %s", advice);
-	else if (is_down && watch_has_stop(watch) && !watch_is_same_stop(&sight->stop, &watch->stop))
+	else if (state == WATCH_ALTERED)
 		tool_say("%s was changed or moved after the broker stopped; %s", watch->answer.data_dir, advice);
-	else if (sight->phase == WATCH_GONE)
+	else if (state == WATCH_CRASHED)
 		tool_say("the broker has crashed, had no room for its clean-stop marker, or has moved from %s; %s",
 		    watch->answer.data_dir, advice);
 }
@@ -126,9 +141,9 @@ take_stop(struct watch *watch, struct source *source)
 		return false;
 	if (stamp.wall_ns > watch->stop.wall_ns) {
 		watch->stop = stamp;
-		watch->is_stop_used = false;
+		watch->copy = WATCH_NO_COPY;
 	}
-	return watch_is_same_stop(&stamp, &watch->stop) && !watch->is_stop_used;
+	return is_same_stop(&stamp, &watch->stop) && watch->copy == WATCH_NO_COPY;
 }
 
 /* A new worker changes the lock's time, so opening can fail once for the known directory. */
@@ -139,7 +154,7 @@ note_answer(struct watch *watch, const struct source *source, bool is_open)
 	bool has_restarted = !is_known || !source_has_lock_time(source, &watch->answer.lock_modified);
 
 	watch->stop = (struct stopped_stamp){ 0 };
-	watch->is_stop_used = false;
+	watch->copy = WATCH_NO_COPY;
 	if (!is_open && is_known)
 		return;
 	source_free(&watch->answer);

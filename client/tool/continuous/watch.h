@@ -5,7 +5,9 @@
 #ifndef CLIENT_WATCH_H
 #define CLIENT_WATCH_H
 
-#include "client/tool/backup/stopped.h"
+#include "client/tool/continuous/stopped.h"
+
+enum watch_copy { WATCH_NO_COPY, WATCH_WHOLE_COPY, WATCH_LATE_COPY };
 
 /* The owner sets `options`, and zeroes the rest. */
 struct watch {
@@ -14,20 +16,28 @@ struct watch {
 	int64_t socket_ns;		/* when the last broker that was noticed made its control socket */
 	uint32_t data_dir_sum;		/* of the lines that set data_dir in its broker.ini */
 	struct stopped_stamp stop;	/* the last one that gave the ends; zero again when a broker answers */
-	bool is_stop_used;		/* the owner sets this; the same stop then gives no ends again */
+	enum watch_copy copy;		/* the owner sets this after its round for that stop, which then gives no ends again */
 };
 
-enum watch_phase {
+/* The table in writer.c says what the writer does in each state of the broker. */
+enum watch_state {
 	WATCH_READY,
 	WATCH_CHANGING,		/* a broker starts or stops, or is silent */
-	WATCH_STOPPED,		/* cleanly */
-	WATCH_MOVED,		/* cleanly, but broker.ini names another data_dir now, where a broker may have run */
-	WATCH_GONE,		/* nothing listens, and no marker says where the logs end */
 	WATCH_FAILING,		/* the socket gives an error, which watch_find_ends reports */
+	/* In the other states, nothing listens. */
+	WATCH_UNMET,		/* the data directory is unknown */
+	WATCH_CRASHED,		/* no marker says where the logs end */
+	WATCH_STOPPED,		/* cleanly, and this stop has no copy yet */
+	WATCH_COPIED,		/* this stop has a whole copy */
+	WATCH_COPIED_LATE,
+	WATCH_ALTERED,		/* the logs have changed since the stop that gave the ends */
+	WATCH_MOVED,		/* like WATCH_STOPPED, but broker.ini leads to another data_dir, where a broker may have run */
+	WATCH_COPIED_MOVED,	/* the same after the copy */
+	WATCH_STATES
 };
 
 struct watch_sight {
-	enum watch_phase phase;
+	enum watch_state state;
 	struct stopped_stamp stop;	/* zero without a clean stop */
 };
 
@@ -38,14 +48,11 @@ struct watch_sight watch_look(const struct watch *watch);
 bool watch_notice_start(struct watch *watch);
 
 /* Says why the broker's last records may be missing. Says nothing if its state is not the cause. */
-void watch_explain(const struct watch *watch, const struct watch_sight *sight);
-bool watch_is_same_stop(const struct stopped_stamp *a, const struct stopped_stamp *b);
+void watch_explain(const struct watch *watch, enum watch_state state);
+bool watch_is_same_sight(const struct watch_sight *a, const struct watch_sight *b);
 
 /* Like source_flush and source_open_data, or with the ends of a clean stop. Reports its errors and returns an enum tool_exit. */
 int watch_find_ends(struct watch *watch, struct source *source, struct folder *data);
-
-/* Returns true if a round has used the stop that `sight` shows. */
-bool watch_is_used_stop(const struct watch *watch, const struct watch_sight *sight);
 
 bool watch_has_answer(const struct watch *watch);
 /* Returns true from the first ends of a clean stop until a broker answers. */

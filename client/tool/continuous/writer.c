@@ -28,6 +28,38 @@ enum { LOOK_MS = 1000, NAP_MS = 50 };
 /* After --timeout, the last upload and the audit get this long. With the default, that fits the 120 s of the unit. */
 enum { STOP_GRACE_MS = 50000 };
 
+/* See find_stage. */
+enum stage { STARTING, AFTER_STOP, ENDING, RUNNING };
+
+/* Each action first sends a pending piece. */
+enum action {
+	COPY,	/* make a round, which reports a missing broker */
+	SKIP,	/* the broker's absence is no fault, and there is nothing new to copy */
+	AUDIT,	/* only check that the destination has all pieces */
+};
+
+/*
+ * What a round does in each state of the broker. While RUNNING, the writer copies without a look at the broker. It exits with 0
+ * only if the last round succeeds, and the broker is in the same `is_final` state before and after it.
+ */
+static const struct {
+	enum action actions[RUNNING];
+	bool is_final;
+} states[WATCH_STATES] = {
+	/*                         STARTING AFTER_STOP ENDING */
+	[WATCH_READY]        = { { COPY,    COPY,      COPY  }, true },
+	[WATCH_CHANGING]     = { { SKIP,    COPY,      COPY  }, false },
+	[WATCH_FAILING]      = { { COPY,    COPY,      COPY  }, false },
+	[WATCH_UNMET]        = { { SKIP,    COPY,      COPY  }, false },
+	[WATCH_CRASHED]      = { { COPY,    COPY,      COPY  }, false },
+	[WATCH_STOPPED]      = { { COPY,    COPY,      COPY  }, true },
+	[WATCH_COPIED]       = { { SKIP,    SKIP,      AUDIT }, true },
+	[WATCH_COPIED_LATE]  = { { SKIP,    SKIP,      SKIP  }, false },
+	[WATCH_ALTERED]      = { { COPY,    COPY,      COPY  }, false },
+	[WATCH_MOVED]        = { { COPY,    COPY,      COPY  }, false },
+	[WATCH_COPIED_MOVED] = { { SKIP,    SKIP,      SKIP  }, false },
+};
+
 /* Times are those of state_now_ms. */
 struct writer {
 	const struct options *options;
@@ -48,7 +80,6 @@ struct writer {
 	int64_t shrunk_folder;		/* the number of the last one that had too many partitions of a topic */
 	char *lacks, *next_lacks, *notices;	/* the lines that were logged last */
 	bool cannot_read_data;		/* the broker answers, but the writer cannot open its directory */
-	bool is_stop_complete;		/* the round that used the broker's stop has left nothing out */
 	bool next_has_waited;
 };
 
@@ -56,6 +87,16 @@ static int64_t
 read_clock(const struct writer *w)
 {
 	return state_now_ms(&w->state);
+}
+
+static enum stage
+find_stage(const struct writer *w)
+{
+	if (w->stop_ms != 0)
+		return ENDING;
+	if (watch_has_stop(&w->round.watch))
+		return AFTER_STOP;
+	return !watch_has_answer(&w->round.watch) && read_clock(w) < w->quiet_end_ms ? STARTING : RUNNING;
 }
 
 /* Returns the folder that gets the points. */
@@ -129,7 +170,7 @@ send_report(struct writer *w, enum backup_problem event)
 static bool
 is_patient(const struct writer *w)
 {
-	return w->stop_ms == 0 && !watch_has_stop(&w->round.watch) && read_clock(w) < w->patience_end_ms;
+	return find_stage(w) == RUNNING && read_clock(w) < w->patience_end_ms;
 }
 
 static bool
@@ -297,25 +338,13 @@ check_outside(const struct writer *w, const char *directory, const char *role)
 	return TOOL_DONE;
 }
 
+/* run_last_round looks at the broker itself. */
 static bool
-is_quiet(const struct writer *w, int64_t now_ms)
+must_skip_round(const struct writer *w)
 {
-	return !watch_has_answer(&w->round.watch) && now_ms < w->quiet_end_ms;
-}
+	enum stage stage = find_stage(w);
 
-/* A missing broker is no fault just after the writer's start, or after its clean stop. */
-static bool
-may_broker_be_away(const struct writer *w)
-{
-	const struct watch *watch = &w->round.watch;
-	struct watch_sight sight;
-
-	if (tool_stopped() || (!watch->is_stop_used && !is_quiet(w, read_clock(w))))
-		return false;
-	sight = watch_look(watch);
-	if (watch->is_stop_used)
-		return watch_is_used_stop(watch, &sight);
-	return sight.phase == WATCH_GONE || sight.phase == WATCH_CHANGING;
+	return stage != RUNNING && stage != ENDING && states[watch_look(&w->round.watch).state].actions[stage] == SKIP;
 }
 
 static int
@@ -323,7 +352,7 @@ begin_round(struct writer *w)
 {
 	int result;
 
-	if (may_broker_be_away(w))
+	if (must_skip_round(w))
 		return TOOL_UNREACHABLE;
 	trouble_begin_attempt(&w->broker);
 	result = round_begin(&w->round);
@@ -339,6 +368,20 @@ begin_round(struct writer *w)
 	return result == TOOL_DONE ? check_logs(w) : result;
 }
 
+static struct label_text
+format_broker_stop(const struct writer *w)
+{
+	return label_format_time(w->round.watch.stop.wall_ns / CLOCK_NS_PER_MS);
+}
+
+static void
+note_copied_stop(struct writer *w, bool is_whole)
+{
+	w->round.watch.copy = is_whole ? WATCH_WHOLE_COPY : WATCH_LATE_COPY;
+	tool_say("the broker stopped at %s, and the backup %s; it makes no point until a broker has run again",
+	    format_broker_stop(w).text, is_whole ? "has all its records" : "is late");
+}
+
 /*
  * Sends one piece of the leading folder. Sets *has_more if the round needs another. A very short retention can overtake each
  * round, so that never costs two points in a row.
@@ -349,18 +392,19 @@ advance_leader(struct writer *w, bool *has_more)
 	struct round_piece piece = { .is_patient = is_patient(w), .waits_for_trim = !is_waiting(w), .may_lack_records = true,
 		.may_lack_files = true, .needs_point = read_clock(w) >= w->point_due_ms };
 	int result = send_piece(w, find_leader(w), &piece);
-	bool is_restorable;
+	bool is_restorable = !w->state.current.is_broken && !w->upload.has_rival && !has_extra_partitions(w);
+	bool is_whole = piece.kind == LABEL_POINT && is_restorable;
 
 	*has_more = result == TOOL_DONE && piece.is_full && find_leader(w)->folder.number > 0;
 	if (result == TOOL_DONE && !piece.is_full) {
 		note_waiting(w, piece.must_wait);
 		trouble_log_changes("late: ", piece.lacks, &w->lacks);
-		/* The last round may be repeated, and so may one whose piece an audit has dropped. */
-		w->round.watch.is_stop_used = watch_has_stop(&w->round.watch) && w->stop_ms == 0 && !w->state.current.is_broken;
+		/* A round whose piece an audit has dropped is repeated. */
+		if (find_stage(w) == AFTER_STOP && !w->state.current.is_broken)
+			note_copied_stop(w, is_whole);
 	}
 	free(piece.lacks);
-	is_restorable = !w->state.current.is_broken && !w->upload.has_rival && !has_extra_partitions(w);
-	return result == TOOL_DONE && (piece.kind != LABEL_POINT || !is_restorable) ? TOOL_PARTLY : result;
+	return result == TOOL_DONE && !is_whole ? TOOL_PARTLY : result;
 }
 
 static void
@@ -376,27 +420,13 @@ note_good_round(struct writer *w)
 	w->announced_folder = folder->number;
 }
 
-static struct label_text
-format_broker_stop(const struct writer *w)
-{
-	return label_format_time(w->round.watch.stop.wall_ns / CLOCK_NS_PER_MS);
-}
-
-static void
-note_used_stop(struct writer *w, bool is_complete)
-{
-	w->is_stop_complete = is_complete;
-	tool_say("the broker stopped at %s, and the backup %s; it makes no point until a broker has run again",
-	    format_broker_stop(w).text, is_complete ? "has all its records" : "is late");
-}
-
 /* A signal ends a long round, so that the last one can take the newest records. */
 static bool
 may_send_more(const struct writer *w)
 {
 	if (!tool_stopped() || read_clock(w) < w->stop_ms)
 		return true;
-	if (w->stop_ms != 0)
+	if (find_stage(w) == ENDING)
 		tool_say("--timeout has ended the copy; it continues when the broker and the backup run again");
 	return false;
 }
@@ -420,10 +450,8 @@ run_round(struct writer *w)
 		has_more = has_more && may_send_more(w);
 		if (has_more)
 			send_report(w, BACKUP_BEHIND);
-		else if (w->round.watch.is_stop_used)
-			note_used_stop(w, result == TOOL_DONE);
 	}
-	if (result == TOOL_DONE && w->stop_ms != 0 && !upload_is_whole(&w->upload))
+	if (result == TOOL_DONE && find_stage(w) == ENDING && !upload_is_whole(&w->upload))
 		result = TOOL_PARTLY;
 	if (result == TOOL_DONE)
 		note_good_round(w);
@@ -438,7 +466,7 @@ run_round(struct writer *w)
 static void
 use_pause(struct writer *w, int round_result, int64_t end_ms)
 {
-	bool may_work = !tool_stopped() && !watch_has_stop(&w->round.watch);
+	bool may_work = !tool_stopped() && find_stage(w) != AFTER_STOP;
 	bool has_more = may_work && (round_result == TOOL_DONE || round_result == TOOL_PARTLY);
 
 	if (may_work)
@@ -475,23 +503,22 @@ await_broker(const struct writer *w)
 {
 	struct watch_sight sight;
 
-	while ((sight = watch_look(&w->round.watch)).phase == WATCH_CHANGING && read_clock(w) < w->stop_ms)
+	while ((sight = watch_look(&w->round.watch)).state == WATCH_CHANGING && read_clock(w) < w->stop_ms)
 		poll(NULL, 0, NAP_MS);
 	return sight;
 }
 
-/* If a round has already used the broker's stop, only the audit remains. */
 static int
-try_last_round(struct writer *w, const struct watch_sight *sight)
+try_last_round(struct writer *w, enum action action)
 {
 	int result;
 
-	if (!watch_is_used_stop(&w->round.watch, sight))
+	if (action == COPY)
 		return run_round(w);
 	result = upload_settle(&w->upload);
 	if (result != TOOL_DONE)
 		return result;
-	return w->is_stop_complete && upload_is_whole(&w->upload) ? TOOL_DONE : TOOL_PARTLY;
+	return action == AUDIT && upload_is_whole(&w->upload) ? TOOL_DONE : TOOL_PARTLY;
 }
 
 /* The destination gets LAST_ROUNDS tries. A broker that has changed gets one more round, even after those and after --timeout. */
@@ -503,7 +530,6 @@ may_repeat_last_round(const struct writer *w, int tries, bool has_broker_changed
 	return has_broker_changed && tries <= LAST_ROUNDS;
 }
 
-/* The round counts only if the broker was in the same state before and after it. */
 static int
 run_last_round(struct writer *w)
 {
@@ -515,18 +541,18 @@ run_last_round(struct writer *w)
 	w->stop_ms = read_clock(w) + w->options->timeout_ms;
 	after = await_broker(w);
 	do {
-		int result = try_last_round(w, &after);
+		int result = try_last_round(w, states[after.state].actions[ENDING]);
 
 		if (is_fatal(result))
 			return result;
 		before = after;
-		if (before.phase != WATCH_CHANGING)
+		if (before.state != WATCH_CHANGING)
 			after = await_broker(w);
-		has_changed = after.phase != before.phase || !watch_is_same_stop(&after.stop, &before.stop);
-		if (result == TOOL_DONE && !has_changed && (after.phase == WATCH_READY || after.phase == WATCH_STOPPED))
+		has_changed = !watch_is_same_sight(&before, &after);
+		if (result == TOOL_DONE && !has_changed && states[after.state].is_final)
 			return TOOL_DONE;
-	} while (may_repeat_last_round(w, ++tries, has_changed && after.phase != WATCH_CHANGING));
-	watch_explain(&w->round.watch, &after);
+	} while (may_repeat_last_round(w, ++tries, has_changed && after.state != WATCH_CHANGING));
+	watch_explain(&w->round.watch, after.state);
 	return TOOL_PARTLY;
 }
 
@@ -537,6 +563,7 @@ run_rounds(struct writer *w)
 {
 	while (!tool_stopped()) {
 		int64_t began_ms = read_clock(w), end_ms = began_ms + w->options->every_ms;
+		bool was_starting = find_stage(w) == STARTING;
 		int result;
 
 		/* While the destination fails, no round asks the broker for its data directory. */
@@ -549,7 +576,7 @@ run_rounds(struct writer *w)
 		/* A silent server would hold the last round as long again. */
 		if (tool_stopped() && w->upload.outage.is_on && read_clock(w) - began_ms > w->options->timeout_ms)
 			return TOOL_PARTLY;
-		sleep_until(w, is_quiet(w, began_ms) ? MIN(end_ms, w->quiet_end_ms) : end_ms);
+		sleep_until(w, was_starting && !watch_has_answer(&w->round.watch) ? MIN(end_ms, w->quiet_end_ms) : end_ms);
 		expiry_collect(&w->expiry, &w->state, false);
 	}
 	return run_last_round(w);

@@ -1,5 +1,5 @@
 /* See stopped.h. */
-#include "client/tool/backup/stopped.h"
+#include "client/tool/continuous/stopped.h"
 
 #include <errno.h>
 #include <fcntl.h>
