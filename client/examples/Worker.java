@@ -28,6 +28,7 @@ import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.zip.CRC32;
 import javax.net.ssl.SSLHandshakeException;
 
 public class Worker {
@@ -148,10 +149,16 @@ public class Worker {
         }
     }
 
-    /** The gateway takes a name of up to 32 letters, digits, dots, underscores and hyphens. */
+    /** The gateway takes a name of up to 32 letters, digits, dots, underscores and hyphens. A checksum keeps other names apart. */
     private static String readerName(Path file) {
-        String name = file.toFile().getName().replaceAll("[^A-Za-z0-9._-]", "_");
-        return name.substring(0, Math.min(name.length(), 32));
+        String name = file.toFile().getName();
+        String plain = name.replaceAll("[^A-Za-z0-9._-]", "_");
+        if (plain.equals(name) && name.length() <= 32) {
+            return name;
+        }
+        var checksum = new CRC32();
+        checksum.update(name.getBytes(UTF_8));
+        return String.format("%.23s-%08x", plain, checksum.getValue());
     }
 
     private static String adviseOnName(String name) {

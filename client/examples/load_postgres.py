@@ -10,7 +10,6 @@ import argparse
 import signal
 import sys
 import time
-import zlib
 from typing import TYPE_CHECKING
 
 import psycopg
@@ -230,14 +229,6 @@ class Loader:
         return True
 
 
-def make_name(database: str, table: str) -> str:
-    """The broker shows the lag under a name of up to 32 ASCII characters. A checksum keeps other names apart."""
-    name = f"{database}.{table}"
-    if len(name) <= 32 and name.isascii():
-        return name
-    return f"{name[:23]}-{zlib.crc32(name.encode()):08x}"
-
-
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("url", help="the topic, such as http://localhost:9094/topics/orders")
@@ -264,7 +255,7 @@ def main() -> None:
             sys.exit("the database would refuse good JSON; create one in UTF-8, with createdb -E UTF8 -T template0")
         tables = Tables(db, arguments.table, topic=arguments.url.rstrip("/").rpartition("/")[2])
         tables.prepare()
-        loader = Loader(topic, tables, arguments.until, arguments.name or make_name(db.info.dbname, arguments.table))
+        loader = Loader(topic, tables, arguments.until, arguments.name or f"{db.info.dbname}.{arguments.table}")
         signal.signal(signal.SIGTERM, loader.stop)
         signal.signal(signal.SIGINT, loader.stop)
         loader.run()

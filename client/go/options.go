@@ -6,6 +6,7 @@ package logbroker
 import (
 	"crypto/tls"
 	"fmt"
+	"hash/crc32"
 	"net/url"
 	"path/filepath"
 	"regexp"
@@ -138,7 +139,7 @@ func WithShare(index, count int) Option {
 }
 
 // WithName names a Consumer or Follower in the list of "logbroker clients". The default is the name of its directory or file.
-// The name is cut to 32 characters, and "_" replaces all but ASCII letters, digits, dots and hyphens.
+// A name of over 32 characters, or with others than a topic name can have, is changed and ends in a checksum.
 func WithName(name string) Option {
 	return option("WithName", true, "", func(o *options) { o.name = name })
 }
@@ -225,7 +226,12 @@ func (o *options) readerName(path string) string {
 	if name == "" && path != "" {
 		name = filepath.Base(path)
 	}
-	return fmt.Sprintf("%.*s", maxNameBytes, notInName.ReplaceAllString(name, "_"))
+	plain := notInName.ReplaceAllString(name, "_")
+	if plain == name && len(name) <= maxNameBytes {
+		return name
+	}
+	checksum := fmt.Sprintf("-%08x", crc32.ChecksumIEEE([]byte(name)))
+	return fmt.Sprintf("%.*s%s", maxNameBytes-len(checksum), plain, checksum)
 }
 
 // startQuery returns the parameters for a read that has no position yet. No partitions means all.

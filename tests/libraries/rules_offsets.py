@@ -132,7 +132,7 @@ def an_empty_period_needs_no_page(scene: Scene) -> None:
 @rule(34)
 def a_reader_is_named_after_its_path_or_by_the_program(scene: Scene) -> None:
     scene.fill(["a"])
-    odd, cut = "a b&\xe9.-" + "x" * 40, "a_b__.-" + "x" * 25
+    odd, cut = "a b&\xe9.-" + "x" * 40, "a_b__.-" + "x" * 16 + "-fbd4361c"
     for options, name in ({}, None), ({"file": f"./{odd}"}, cut), ({"file": "position", "label": "audit"}, "audit"):
         scene.proxied.follow(**options).do("next")
         same(scene.proxy.requests[-1].query.get("reader"), name, f"the name with {options}")
@@ -140,7 +140,17 @@ def a_reader_is_named_after_its_path_or_by_the_program(scene: Scene) -> None:
         scene.proxy.requests.clear()
         catch_up(scene.proxied, **options)
         same({request.query.get("reader") for request in scene.proxy.requests if "/records" in request.target}, {name}, "names")
-    for label, name in (odd, cut), ("a/b\n", "a_b_"), ("", "default"):
+    names = {
+        odd: cut,
+        "a/b\n": "a_b_-26d1ae9c",
+        "": "default",
+        "y" * 32: "y" * 32,
+        "y" * 32 + "1": "y" * 23 + "-5a71409c",
+        "y" * 32 + "2": "y" * 23 + "-c3781126",
+        "\u8ba2\u5355": "__-c2c15bb3",
+        "\u90ae\U0001f4e7": "__-f5ccae66",
+    }
+    for label, name in names.items():
         scene.proxied.follow(label=label, **{} if label else {"file": "default"}).do("next")
         same(scene.proxy.requests[-1].query.get("reader"), name, f"the name for {label!r}")
     Job(scene.topic)

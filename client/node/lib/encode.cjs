@@ -96,9 +96,24 @@ function encodeOffsets(offsets, partitions) {
 	return places.length === 0 ? "" : `&offset=${places.map((place) => place.join(":"))}`;
 }
 
-/** @param {string | undefined} name @param {string} file Its last part is the default name. */
+/** The CRC-32 of zlib, which Node.js 18 does not export. @param {string} text */
+function computeChecksum(text) {
+	let crc = -1;
+	for (const byte of Buffer.from(text)) {
+		crc ^= byte;
+		for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0);
+	}
+	return (~crc >>> 0).toString(16).padStart(8, "0");
+}
+
+/**
+ * A checksum keeps names apart that must be cut or changed.
+ * @param {string | undefined} name @param {string} file Its last part is the default name.
+ */
 function encodeReader(name, file = "") {
-	name = (typeof name === "string" && name !== "" ? name : path.basename(file)).replace(/[^\w.-]/gu, "_").slice(0, 32);
+	name = typeof name === "string" && name !== "" ? name : path.basename(file);
+	const plain = name.replace(/[^\w.-]/gu, "_");
+	if (plain !== name || name.length > 32) name = `${plain.slice(0, 23)}-${computeChecksum(name)}`;
 	return name && `&reader=${name}`;
 }
 
