@@ -347,7 +347,7 @@ def skippable_gaps_are_passed_and_counted_once(case: Case) -> None:
 
 def the_position_file_names_the_reader(case: Case) -> None:
     case.start()
-    name = b" billing___mail.of-all-our-custom\n"
+    name = b" billing___mail.of-all-o-7f016c1c\n"
     require(lambda: name in run("logbroker", "clients", "--summary"), "the name of the position file")
 
 
