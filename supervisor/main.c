@@ -534,7 +534,8 @@ assemble(struct broker *broker)
 	broker->status = (struct status){ .crew = broker->crew, .handover = broker->handover, .parking = broker->parking,
 		.listener = broker->listener, .gateway = broker->gateway, .topics = &broker->topics, .boards = &broker->boards,
 		.endpoints = &broker->sockets.listen, .settings = settings, .config_invalid = &broker->reloading.is_invalid,
-		.pending = &broker->reloading.pending, .data_dir = broker->lock.data_dir, .data_descriptor = broker->lock.descriptor };
+		.pending = &broker->reloading.pending, .data_dir = broker->lock.data_dir, .data_descriptor = broker->lock.descriptor,
+		.backup_file.data_fd = broker->lock.directory };
 	broker->calls = control_new(broker->base, broker->orders, &broker->reloading, &broker->status);
 	if (broker->calls == NULL)
 		return fail("control");

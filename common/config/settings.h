@@ -42,6 +42,8 @@ struct settings_topic {
 	struct settings_source *sources;	/* one per key; NULL without [topic NAME] */
 };
 
+enum { SETTINGS_BACKUP_AGE_AUTO = -1 };
+
 struct settings {
 	struct settings_address *listen;
 	int listen_count;
@@ -64,7 +66,7 @@ struct settings {
 	int64_t drain_timeout_ms;
 	int32_t log_level;		/* enum log_level */
 	int32_t show_readers;		/* 1: the HTTP pages show the names of readers */
-	int64_t max_backup_age_ms;	/* 0 = off */
+	int64_t max_backup_age_ms;	/* 0 = off, or SETTINGS_BACKUP_AGE_AUTO */
 	struct log_settings log;	/* [log], else the defaults: what topics get that say nothing else */
 	char content_type[GATEWAY_TEXT_BYTES];	/* of [log] */
 	struct settings_address *gateway_listen;

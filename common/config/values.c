@@ -126,20 +126,24 @@ check_path(const struct value_rule *rule, const char *text)
 	return NULL;
 }
 
-/* Is the text the rule's word for 0, such as "off"? A path keeps its case: "OFF" names a file. */
-static bool
-is_zero_word(const struct value_rule *rule, const char *text)
+/* Returns the number for which the text is the rule's word, such as 0 for "off", or else 1. A path named "OFF" is a file. */
+static int64_t
+parse_word(const struct value_rule *rule, const char *text)
 {
+	int64_t place;
+
 	if (rule->kind == VALUE_CHOICE || rule->words == NULL)
-		return false;
-	return (rule->kind == VALUE_SOCKET_PATH ? strcmp(text, rule->words) : strcasecmp(text, rule->words)) == 0;
+		return 1;
+	if (rule->kind == VALUE_SOCKET_PATH)
+		return strcmp(text, rule->words) == 0 ? 0 : 1;
+	return parse_choice(rule, text, &place) == NULL ? -place : 1;
 }
 
 const char *
 value_parse(const struct value_rule *rule, const char *text, int64_t *number)
 {
-	*number = !is_zero_word(rule, text);
-	if (*number == 0)
+	*number = parse_word(rule, text);
+	if (*number <= 0)
 		return NULL;
 	switch (rule->kind) {
 	case VALUE_COUNT:
@@ -195,8 +199,8 @@ value_print(const struct value_rule *rule, int64_t number, char *to, size_t room
 {
 	if (rule->kind == VALUE_CHOICE)
 		print_choice(rule->words, number, to, room);
-	else if (number == 0 && rule->words != NULL)
-		snprintf(to, room, "%s", rule->words);
+	else if (number <= 0 && rule->words != NULL)
+		print_choice(rule->words, -number, to, room);
 	else if (rule->kind == VALUE_SIZE)
 		value_print_size(number, to, room);
 	else if (rule->kind == VALUE_TIME_US)
@@ -214,7 +218,7 @@ value_normalize(const struct value_rule *rule, const char *text, int64_t number,
 	bool has_units = rule->kind == VALUE_SIZE || rule->kind == VALUE_TIME_US || rule->kind == VALUE_TIME_MS;
 	bool is_basic = *unit == '\0' || find_unit(size_units, unit) != NULL || find_unit(time_units, unit) != NULL;
 
-	if (rule->kind != VALUE_CHOICE && !is_zero_word(rule, text) && (!has_units || is_basic))
+	if (rule->kind != VALUE_CHOICE && parse_word(rule, text) > 0 && (!has_units || is_basic))
 		return text;
 	value_print(rule, number, to, room);
 	return to;

@@ -29,7 +29,7 @@ enum value_kind {
 struct value_rule {
 	enum value_kind kind;
 	int64_t min, max;	/* of the numbers, in the kind's unit */
-	const char *words;	/* CHOICE: "file|mapped"; else a word that stands for the number 0 ("off"), or NULL */
+	const char *words;	/* CHOICE: "file|mapped"; else words for the numbers 0, -1 and so on ("off|auto"), or NULL */
 };
 
 enum { VALUE_SOCKET_PATH_MAX = 107, VALUE_ALLOWED_BYTES = 200 };

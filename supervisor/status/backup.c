@@ -2,8 +2,12 @@
 #include "supervisor/status/backup.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/config/settings.h"
+
+enum { AUTO_AGE_MS = 3600 * 1000, AUTO_ROUNDS = 6 };
 
 struct backup_problem_set
 backup_parse_problems(char *names)
@@ -29,13 +33,23 @@ backup_take_report(struct backup *backup, const struct backup_report *report, in
 		return;
 	backup->is_age_known = true;
 	backup->round_ns = now_ns - report->age_ms * CLOCK_NS_PER_MS;
+	backup->every_ms = MAX(report->every_ms, 0);
+}
+
+/* Returns 0 if there is no limit. */
+static int64_t
+choose_limit_ms(const struct backup *backup, int64_t max_age_ms)
+{
+	if (max_age_ms != SETTINGS_BACKUP_AGE_AUTO)
+		return max_age_ms;
+	return backup->is_age_known ? MAX(AUTO_AGE_MS, AUTO_ROUNDS * backup->every_ms) : 0;
 }
 
 struct backup_view
 backup_make_view(const struct backup *backup, int64_t max_age_ms, int64_t started_ns, int64_t now_ns)
 {
 	int64_t age_ns = now_ns - (backup->is_age_known ? backup->round_ns : started_ns);
-	int64_t max_age_ns = max_age_ms * CLOCK_NS_PER_MS;
+	int64_t max_age_ns = choose_limit_ms(backup, max_age_ms) * CLOCK_NS_PER_MS;
 
 	return (struct backup_view){
 		.is_shown = backup->has_report || max_age_ns > 0,

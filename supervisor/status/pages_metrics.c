@@ -201,7 +201,7 @@ put_backup(struct page *page, const struct backup_view *backup)
 	page_print(page, "logbroker_backup_age_seconds %.3f\n", (double)backup->age_ns / CLOCK_NS_PER_S);
 	put_single(page, "backup_age_known", "1 once the continuous backup has reported a complete round.", backup->is_age_known);
 	if (backup->max_age_ns > 0) {
-		put_head(page, "backup_max_age_seconds", "The value of max_backup_age.");
+		put_head(page, "backup_max_age_seconds", "The age above which the continuous backup is overdue.");
 		page_print(page, "logbroker_backup_max_age_seconds %.3f\n", (double)backup->max_age_ns / CLOCK_NS_PER_S);
 	}
 	if (backup->is_copying) {

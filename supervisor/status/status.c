@@ -50,6 +50,7 @@ status_init(struct status *status, struct event_base *base)
 	const struct timeval step = { HISTORY_STEP_S, 0 };
 
 	status->started_ns = clock_now_ns();
+	backup_file_load(&status->backup_file, &status->backup, status->settings->max_backup_age_ms);
 	status->workers = calloc((size_t)status->topics->group_count, sizeof(*status->workers));
 	status->readers = calloc(counters_count_partitions(status->topics) + 1, sizeof(*status->readers));
 	status->history = history_new(status->topics, status->started_ns);
@@ -62,6 +63,8 @@ status_init(struct status *status, struct event_base *base)
 void
 status_free(struct status *status)
 {
+	if (status->sampler != NULL)
+		backup_file_close(&status->backup_file, &status->backup, status->settings->max_backup_age_ms);
 	free(status->workers);
 	status->workers = NULL;
 	free(status->readers);

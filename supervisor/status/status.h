@@ -5,6 +5,7 @@
 #include "common/service/listener.h"
 #include "supervisor/clients/handover.h"
 #include "supervisor/clients/parking.h"
+#include "supervisor/status/backup_file.h"
 #include "supervisor/status/consumers.h"
 #include "supervisor/status/http.h"
 #include "supervisor/status/pages.h"
@@ -38,6 +39,7 @@ struct status {
 	int64_t data_asked_ns;
 	struct pages_cpu gateway_cpu;
 	struct backup backup;
+	struct backup_file backup_file;	/* the owner sets its data_fd */
 };
 
 /* The pages; their context is a struct status. */

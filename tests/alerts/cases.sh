@@ -75,7 +75,7 @@ age=logbroker_backup_age_seconds max_age=logbroker_backup_max_age_seconds known=
 warns BackupLate 9 'the backup stops' $age '5 5+60x8' $max_age 300x9 $known 1x9
 warns BackupLate 9 'the backup never runs' $age 0+60x9 $max_age 300x9 $known 0x9
 quiet BackupLate 9 'the destination is away for five minutes' $age '5+60x5 5x3' $max_age 300x9 $known 1x9
-quiet BackupLate 9 'broker.ini sets no limit' $age 900000+60x9 $known 1x9
+quiet BackupLate 9 'max_backup_age is off' $age 900000+60x9 $known 1x9
 
 warns ConfigInvalid 17 'a failed reload is forgotten' logbroker_config_invalid '0 1x17'
 quiet ConfigInvalid 20 'the typo is corrected after five minutes' logbroker_config_invalid '0 1x5 0x15'

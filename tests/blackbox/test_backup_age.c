@@ -28,9 +28,9 @@ START_TEST(a_reload_sets_and_removes_the_limit_and_keeps_the_age)
 	broker_start(&broker, NULL);
 	expect_answer("POST /backup?age_ms=2592000000&from_a_later_release=x", 200, "{\"done\":true}");
 	admin_run(&broker, "sed -i '/^.broker/a max_backup_age = 1d' broker.ini; logbroker reload >report 2>&1; "
-	    "grep -F 'max_backup_age: off -> 1d (applied)' report");
+	    "grep -F 'max_backup_age: auto -> 1d (applied)' report");
 	admin_wait_page(&broker, "/status.json", "\"max_age_seconds\":86400.000000,\"overdue\":true");
-	admin_run(&broker, "sed -i /max_backup_age/d broker.ini; logbroker reload");
+	admin_run(&broker, "sed -i '/max_backup_age/s/1d/off/' broker.ini; logbroker reload");
 	admin_wait_page(&broker, "/status.json", "\"max_age_seconds\":null,\"overdue\":false");
 	admin_wait_page(&broker, "/status", "30d 0h old");
 	session_end();
@@ -86,6 +86,7 @@ START_TEST(a_refused_report_changes_nothing)
 		{ "POST /backup?age_ms=10s", "age_ms must" },
 		{ "POST /backup?age_ms=9223372036854775807", "age_ms must" },
 		{ "POST /backup?age_ms=000000000000000000000000000001", "age_ms must" },
+		{ "POST /backup?age_ms=1&every_ms=3153600000000", "every_ms must" },
 		{ "POST /backup?age_ms=1&copied_bytes=x&total_bytes=1", "copied_bytes must" },
 		{ "POST /backup?copied_bytes=1&total_bytes=9223372036854775808", "total_bytes must" },
 		{ "POST /backup?copied_bytes=2&total_bytes=1", "needs a total_bytes" },

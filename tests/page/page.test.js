@@ -131,12 +131,25 @@ describe("the live page", { concurrency: 6 }, () => {
 		});
 	});
 
-	it("shows a backup only after its report, and does not warn without max_backup_age", async (test) => {
-		const broker = await Broker.create(test, "events = 1");
+	it("shows a backup only after its report, and does not warn if max_backup_age is off", async (test) => {
+		const broker = await Broker.create(test, "events = 1", "max_backup_age = off");
 		await withPage(broker.url, {}, async (page) => {
 			assert.doesNotMatch(await page.innerText("body"), /backup/i);
 			await broker.reportBackup(`age_ms=${3 * 86400000}`);
-			await see(page, "#backup", /3 days old[^]*set max_backup_age/);
+			await see(page, "#backup", /3 days old[^]*max_backup_age is off/);
+			await see(page, "#health.good", "Healthy");
+		});
+	});
+
+	it("warns of a dead backup by default, also after a restart", async (test) => {
+		const broker = await Broker.create(test, "events = 1");
+		await broker.reportBackup(`age_ms=${10 * 86400000}`);
+		await broker.stop();
+		await broker.start();
+		await withPage(broker.url, {}, async (page) => {
+			await see(page, "#health.warning", "Serving, but the backup is 10 days old.");
+			await see(page, "#backup", /10 days old[^]*not reported since the broker started. It is overdue after 1 h/);
+			await broker.reportBackup("age_ms=0");
 			await see(page, "#health.good", "Healthy");
 		});
 	});

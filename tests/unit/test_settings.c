@@ -209,7 +209,7 @@ static const struct key_row rows[] = {
 	    TIME, "", "" },
 	{ "broker", "log_level", "info", "error|warning|info|debug", "error", "debug", "", "", WORD, "", "" },
 	{ "broker", "show_readers", "no", "no|yes", "no", "yes", "", "", WORD, "", "" },
-	{ "broker", "max_backup_age", "off", "off, or a time from 1s to 365d in us ms s min h d w", "1s", "365d", "999ms",
+	{ "broker", "max_backup_age", "auto", "off|auto, or a time from 1s to 365d in us ms s min h d w", "1s", "365d", "999ms",
 	    "31536001s", TIME, "", "" },
 	{ "log", "write_mode", "file", "file|mapped", "mapped", "mapped", "", "", WORD, "", "" },
 	{ "log", "record_format", "crc32c", "plain|crc32c", "plain", "crc32c", "", "", WORD, "", "" },

@@ -1,4 +1,4 @@
-// The card of the continuous backup. It is hidden unless a backup has reported or max_backup_age expects one.
+// The card of the continuous backup. It is hidden unless a backup has reported, also before a restart, or is expected.
 import { find, setChildren, setText } from "./dom.js";
 import * as format from "./format.js";
 
@@ -18,14 +18,16 @@ function describeAge(backup) {
 function* listNotes(backup) {
 	if (backup.copied_bytes !== null)
 		yield `Copied ${format.bytes(backup.copied_bytes)} of ${format.bytes(backup.total_bytes)}.`;
-	if (backup.report_age_seconds === null)
-		yield `The broker started ${format.duration(backup.age_seconds)} ago.`;
-	else
+	if (backup.report_age_seconds !== null)
 		yield `The last report came ${format.duration(backup.report_age_seconds)} ago.`;
-	if (backup.max_age_seconds === null)
-		yield "For a warning when it is late, set max_backup_age in broker.ini.";
+	else if (backup.age_known)
+		yield "It has not reported since the broker started.";
 	else
-		yield `max_backup_age is ${format.exactDuration(backup.max_age_seconds)}.`;
+		yield `The broker started ${format.duration(backup.age_seconds)} ago.`;
+	if (backup.max_age_seconds !== null)
+		yield `It is overdue after ${format.exactDuration(backup.max_age_seconds)} (max_backup_age).`;
+	else if (backup.age_known)
+		yield "It is never overdue, because max_backup_age is off.";
 }
 
 /** @param {?Backup} backup */

@@ -1,0 +1,103 @@
+#!/bin/bash
+# With the default of max_backup_age, the broker notices a backup that has died.
+#
+# shellcheck disable=SC2317,SC2119 # check and await call the functions; options are optional
+set -u
+# shellcheck source=tests/continuous/kit.sh
+. "$(dirname "$0")/kit.sh"
+
+status_has() {
+	logbroker status -o json >status
+	tr -d ' \n' <status | grep -qE -- "$1"
+}
+
+report() {
+	curl -fsS --unix-socket control.sock -X POST "http://localhost/backup?$1" >/dev/null
+}
+
+crash_broker() {
+	await test -s data/backup.age
+	kill_broker
+}
+
+# The argument ends the broker.
+a_dead_backup_is_overdue_after_a_restart() {
+	shift_clock $((-10 * day))
+	start_broker
+	start_writer
+	await_rounds
+	kill_writer
+	status_has '"max_age_seconds":3600\.0*,"overdue":false'
+	"$1"
+	shift_clock 0
+	start_broker
+	status_has '"overdue":true'
+	logbroker status >status
+	grep -q '^backup  *10d 0h old; no report' status
+	grep -q '^NOTICE  *no complete backup' status
+	exits 0 status --check
+	back_up
+	status_has '"overdue":false'
+}
+
+rare_rounds_raise_the_limit() {
+	start_broker
+	back_up
+	status_has '"max_age_seconds":21600\.'
+	stop_broker
+	start_broker
+	status_has '"max_age_seconds":21600\.'
+}
+
+a_first_copy_has_no_limit() {
+	start_broker
+	report 'copied_bytes=1&total_bytes=2'
+	status_has '"max_age_seconds":null'
+	stop_broker
+	start_broker
+	status_has '"backup":null'
+}
+
+a_stop_saves_the_last_round() {
+	start_broker
+	report age_ms=3700000
+	status_has '"overdue":true'
+	report age_ms=3200000
+	stop_broker
+	start_broker
+	status_has '"age_seconds":3[2-5]..\.[^}]*"overdue":false'
+}
+
+off_forgets_the_backup() {
+	start_broker
+	report age_ms=864000000
+	sed -i '/^.broker/a max_backup_age = off' broker.ini
+	exits 0 reload
+	status_has '"max_age_seconds":null,"overdue":false'
+	stop_broker
+	sed -i /max_backup_age/d broker.ini
+	start_broker
+	status_has '"backup":null'
+}
+
+a_damaged_or_unwritable_file_stops_no_broker() {
+	mkdir data
+	echo 'lbbackup1 12x 5' >data/backup.age
+	start_broker
+	status_has '"backup":null'
+	rm data/backup.age
+	mkdir data/backup.age
+	report age_ms=0
+	report age_ms=0
+	stop_broker
+	[ "$(grep -c 'cannot write backup.age' broker.err)" -eq 1 ]
+}
+
+check a_dead_backup_is_overdue_after_a_restart stop_broker
+check a_dead_backup_is_overdue_after_a_restart crash_broker
+check rare_rounds_raise_the_limit
+check a_first_copy_has_no_limit
+check a_stop_saves_the_last_round
+check off_forgets_the_backup
+check a_damaged_or_unwritable_file_stops_no_broker
+finish
