@@ -1,6 +1,16 @@
 /* See range.h. */
 #include "client/gateway/range.h"
 
+#include "common/clock.h"
+
+int64_t
+range_find_due_ns(const struct query *query)
+{
+	int64_t ahead_ms = query_is_range(query) && query->until_ms != QUERY_UNTIL_NOW ? query->until_ms - clock_wall_ms() : 0;
+
+	return ahead_ms > 0 ? clock_now_ns() + (ahead_ms + 1) * CLOCK_NS_PER_MS : 0;
+}
+
 void
 range_keep_end(struct exchange *exchange)
 {

@@ -7,6 +7,9 @@
 
 #include "client/gateway/exchange.h"
 
+/* Returns when the read may begin, if its end is a time that has yet to come; otherwise 0. */
+int64_t range_find_due_ns(const struct query *query);
+
 /* Keeps the position as the end, and leaves the read without cursors. */
 void range_keep_end(struct exchange *exchange);
 

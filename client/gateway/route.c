@@ -7,6 +7,7 @@
 #include "client/gateway/answer.h"
 #include "client/gateway/append.h"
 #include "client/gateway/catalog.h"
+#include "client/gateway/range.h"
 #include "client/gateway/read.h"
 #include "client/gateway/site.h"
 #include "client/gateway/spread.h"
@@ -288,6 +289,18 @@ check_followers(struct exchange *exchange)
 }
 
 static void
+begin_read(struct exchange *exchange)
+{
+	int64_t due_ns = range_find_due_ns(&exchange->query);
+
+	choose_form(exchange, NULL);
+	if (due_ns != 0)
+		exchange_wait(exchange, due_ns, begin_read);
+	else if (check_followers(exchange))
+		read_begin(exchange);
+}
+
+static void
 on_end(struct client *client)
 {
 	struct exchange *exchange = client->exchange;
@@ -298,9 +311,7 @@ on_end(struct client *client)
 	if (is_post(exchange)) {
 		begin_append(exchange);
 	} else if (exchange->query.partition >= 0 || exchange->query.whole) {
-		choose_form(exchange, NULL);
-		if (check_followers(exchange))
-			read_begin(exchange);
+		begin_read(exchange);
 	} else {
 		exchange->attempt = catalog_list;
 		catalog_list(exchange);

@@ -117,7 +117,7 @@ START_TEST(a_record_from_just_before_the_time_is_included)
 		int64_t until_ms;
 
 		append_text(1, "b");
-		until_ms = clock_wall_ms();
+		until_ms = clock_wall_ms() + 1;
 		ck_assert(broker_wait(has_passed_ms, &until_ms, WIRE_DEADLINE_MS));
 		ck_assert_str_eq(expect_request(format_text("GET /topics/t/1?offset=%d&until=%lld", i, (long long)until_ms), 200),
 		    "b\n");

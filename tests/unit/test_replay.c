@@ -621,6 +621,22 @@ START_TEST(journaled_records_keep_their_times)
 }
 END_TEST
 
+START_TEST(journaled_records_stay_apart_at_a_whole_second)
+{
+	const int64_t second_ms = (clock_wall_ms() / 1000 + 10) * 1000;
+
+	for (int i = 0; i < 4; i++) {
+		logkit_wall_ms = second_ms - 2 + i;
+		logkit_append(&kit, 1, SIZE);
+		ck_assert(journal_tail());
+	}
+	cut_power((int64_t)FLUSHED * RECORD);
+	expect_log(END + 4);
+	expect_bounds(second_ms - 1, END, END + 2);
+	expect_bounds(second_ms, END + 2, END + 4);
+}
+END_TEST
+
 START_TEST(a_journal_of_the_largest_size_is_read_to_its_end)
 {
 	journal_close(&journal);
@@ -652,6 +668,7 @@ add_fault_tests(TCase *tests)
 	    sizeof(impossible) / sizeof(impossible[0]));
 	tcase_add_loop_test(tests, a_shortened_journal_is_damage_and_gives_its_whole_frames, 0, 2);
 	tcase_add_test(tests, a_journal_of_a_later_version_keeps_the_log_closed);
+	tcase_add_test(tests, journaled_records_stay_apart_at_a_whole_second);
 	tcase_add_loop_test(tests, journaled_records_keep_their_times, 0, 2);
 	tcase_add_test(tests, a_journal_of_the_largest_size_is_read_to_its_end);
 	tcase_add_test(tests, only_the_journal_of_the_active_segment_is_needed);

@@ -168,20 +168,38 @@ ask_oracle(int64_t since_ms, int64_t until_ms)
 	return exact;
 }
 
+static struct search_bounds
+run_search(int64_t time_ms)
+{
+	struct search *search = search_begin(kit.p, time_ms);
+	struct search_bounds found;
+
+	search_run(search);
+	search_note_spans(search, kit.p);
+	ck_assert_int_eq(search_finish(search, &found), 0);
+	return found;
+}
+
 /* The bounds miss no record, and include none that is more than excess_ms away. */
 static void
 check_search(int64_t time_ms, int64_t excess_ms)
 {
 	struct search_bounds least = ask_oracle(time_ms, time_ms),
-	    most = ask_oracle(time_ms - excess_ms, time_ms + excess_ms), found;
-	struct search *search = search_begin(kit.p, time_ms);
+	    most = ask_oracle(time_ms - excess_ms, time_ms + excess_ms), found = run_search(time_ms);
 
-	search_run(search);
-	search_note_spans(search, kit.p);
-	ck_assert_int_eq(search_finish(search, &found), 0);
 	ck_assert_msg(most.lower <= found.lower && found.lower <= least.lower && least.upper <= found.upper &&
 	    found.upper <= most.upper, "found %" PRId64 " to %" PRId64 ", exact is %" PRId64 " to %" PRId64, found.lower,
 	    found.upper, least.lower, least.upper);
+}
+
+/* If all records have marks, a period that ends at a whole second and one that begins there are exact. */
+static void
+check_second(int64_t second_ms)
+{
+	struct search_bounds exact = ask_oracle(second_ms, second_ms - 1);
+
+	ck_assert_int_eq(run_search(second_ms).lower, exact.lower);
+	ck_assert_int_eq(run_search(second_ms - 1).upper, exact.upper);
 }
 
 /* Returns the end of the listing. The caller frees the marks. */
@@ -237,6 +255,8 @@ START_TEST(bounds_enclose_the_time_in_a_random_history)
 		play_event(events[pick_below((int64_t)strlen(events))]);
 		check_search(appended_ms[pick_offset()], mixes[_i % 3].excess_ms);
 		check_search(appended_ms[pick_offset()] + pick_below(4000) - 2000, mixes[_i % 3].excess_ms);
+		if (_i % 3 == 0)
+			check_second(appended_ms[pick_offset()] / 1000 * 1000);
 		check_listing(pick_offset(), _i % 3 > 0);
 		check_listing(0, _i % 3 > 0);
 		check_listing(partition_log_end(kit.p) - 1, _i % 3 > 0);

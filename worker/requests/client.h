@@ -54,6 +54,7 @@ struct client {
 	int64_t held_until_ns;		/* its next frame is a FETCH that another worker held, with this deadline; or 0 */
 	uint64_t search_number;		/* its next frame is a FIND or TIMES that has started this search of its lane; or 0 */
 	int64_t search_since_ns;	/* when that request arrived; or 0 */
+	int64_t search_end;		/* that FIND is answered when the records before this offset are readable; or 0 */
 	struct access_peer peer;	/* zeroed unless the worker has access rules */
 	struct roster_ticket ticket;
 };

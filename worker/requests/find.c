@@ -115,6 +115,29 @@ has_result(const struct client *client, const struct lane *lane)
 	    (clamp_offset(lane->log, bounds->lower) == bounds->lower && clamp_offset(lane->log, bounds->upper) == bounds->upper);
 }
 
+/* Returns true while records that may be dated up to the time of the client's FIND are not readable. */
+static bool
+awaits_flush(struct client *client, const struct lane *lane)
+{
+	if (partition_failed(lane->log) || client->awaited > clock_wall_ms())
+		return false;
+	/* A roll dates a batch that is larger than a segment before the log has it. */
+	if (lane->roll_batch != NULL && lane->pace.flush_began_ns <= client->search_since_ns)
+		return true;
+	if (client->search_end == 0 && has_result(client, lane))
+		client->search_end = lane->find.bounds.upper;
+	return partition_visible_end(lane->log) < MIN(client->search_end, partition_log_end(lane->log));
+}
+
+void
+find_resume_flushed(struct lane *lane)
+{
+	struct client *client;
+
+	while ((client = TAILQ_FIRST(&lane->find.flush_queue)) != NULL)
+		client_resume(client);
+}
+
 bool
 find_execute(struct client *client, struct lane *lane, const struct codec_request *request)
 {
@@ -127,6 +150,9 @@ find_execute(struct client *client, struct lane *lane, const struct codec_reques
 	client->awaited_marks = request->max_marks;
 	if (lane->log != NULL && api == BOARD_TIMES && request->fetch_offset > partition_visible_end(lane->log)) {
 		code = CODEC_OFFSET_OUT_OF_RANGE;
+	} else if (lane->log != NULL && api == BOARD_FIND && awaits_flush(client, lane)) {
+		client_put_off(client, &lane->find.flush_queue);
+		return false;
 	} else if (lane->log != NULL) {
 		bool searched = has_result(client, lane);
 		int error = searched ? lane->find.error : start_search(client, lane);
@@ -151,6 +177,7 @@ find_execute(struct client *client, struct lane *lane, const struct codec_reques
 	board_observe(&lane->worker->counters->request_duration[api], clock_now_ns() - client->search_since_ns);
 	client->search_number = 0;
 	client->search_since_ns = 0;
+	client->search_end = 0;
 	return true;
 }
 

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "worker/requests/fetch.h"
+#include "worker/requests/find.h"
 #include "worker/requests/stage.h"
 
 /* On a slow disk, a flush that a producer waits for also waits for all of these. */
@@ -17,6 +18,7 @@ answer_forced(struct lane *lane)
 	while (lane->to_force.first != NULL && lane->to_force.first->end_offset <= durable_end)
 		lane_answer(lane, reply_queue_pop(&lane->to_force), CODEC_NONE);
 	stage_answer_refusals(lane);
+	find_resume_flushed(lane);
 }
 
 void

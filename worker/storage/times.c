@@ -29,9 +29,11 @@ times_add(struct times *times, int64_t offset, int64_t ms)
 void
 times_note(struct times *times, int64_t offset, int64_t now_ms)
 {
-	int64_t passed_ms = times->count > 0 ? now_ms - times->marks[times->count - 1].ms : -1;
+	int64_t second_ms = now_ms - now_ms % TIMES_SPAN_MS;
 
-	if ((passed_ms < 0 || passed_ms >= TIMES_SPAN_MS) && times_add(times, offset, now_ms) == -1)
+	if (times->count > 0 && times->marks[times->count - 1].ms == second_ms)
+		return;
+	if (times_add(times, offset, second_ms) == -1)
 		times->count = 0;
 }
 
@@ -71,6 +73,13 @@ times_estimate(int64_t last_append_ms)
 	return ~(MIN(MAX(last_append_ms, 0), INT64_MAX / 2) + MODIFIED_LAG_MS);
 }
 
+/* The `ms` of a mark for undated records that precede the mark with this `ms`. */
+static int64_t
+estimate_before(int64_t ms)
+{
+	return ms < 0 ? ms : ~(MIN(ms, INT64_MAX / 2) + TIMES_SPAN_MS - 1);
+}
+
 int
 times_copy(struct times *to, const struct times *from, int64_t begin, int64_t end, int64_t now_ms)
 {
@@ -78,7 +87,7 @@ times_copy(struct times *to, const struct times *from, int64_t begin, int64_t en
 		return 0;
 	if (from->count == 0)
 		return times_add(to, begin, ~now_ms);
-	if (from->marks[0].offset > begin && times_add(to, begin, MIN(from->marks[0].ms, ~from->marks[0].ms)) == -1)
+	if (from->marks[0].offset > begin && times_add(to, begin, estimate_before(from->marks[0].ms)) == -1)
 		return -1;
 	for (size_t i = count_below(from, begin); i < from->count && from->marks[i].offset < end; i++)
 		if (times_add(to, MAX(from->marks[i].offset, begin), from->marks[i].ms) == -1)

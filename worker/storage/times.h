@@ -1,7 +1,7 @@
 /*
  * Time marks: when the records of a segment were appended. A mark covers the records from its offset up to the next mark.
- * Its time is the wall clock as it read then. So marks follow a step backward, and a clock that was once far ahead does not
- * spoil the later ones. Knows no files and reads no clock.
+ * Its time is the second that the wall clock showed then. So marks follow a step backward, and a clock that was once far ahead
+ * does not spoil the later ones. Marks of releases up to 1.13.0 also have milliseconds. Knows no files and reads no clock.
  */
 #ifndef WORKER_TIMES_H
 #define WORKER_TIMES_H

@@ -1,0 +1,143 @@
+#!/bin/bash
+# Two periods that meet at a whole second have each record once, for the tool, the gateway and a library.
+#
+# shellcheck disable=SC2317 # check and await call the functions
+set -u
+# shellcheck source=tests/kit/shell.sh
+. "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/skip.sh
+. "$(dirname "$0")/../kit/skip.sh"
+
+library=$(realpath "$(dirname "$0")/../../client/python")
+badsync=$(realpath "$PWD/tests/faults/badsync.so")
+readers=(consume follow)
+if command -v curl >/dev/null; then
+	readers+=(curl)
+else
+	skip 'curl is not installed' periods_over_http
+fi
+if command -v python3 >/dev/null; then
+	readers+=(python)
+else
+	skip 'python3 is not installed' periods_in_a_library
+fi
+
+start_with_gateway() {
+	topics=$'t = 3\n[log]\nvisibility = durable\n[gateway]\nlisten = 127.0.0.1:0' start_broker
+	await grep -q '^gateway: ' broker.err
+	url=http://$(sed -n 's/^gateway: address=//p' broker.err)/topics/t
+}
+
+# read_period READER SINCE UNTIL: the times are seconds since 1970.
+read_period() {
+	case $1 in
+	curl) curl -sS --fail --noproxy '*' "$url/records?framing=lines&since=@$2&until=@$3" ;;
+	python) PYTHONPATH=$library python3 -B -c 'import sys, logbroker
+for record in logbroker.Topic(sys.argv[1]).read(since=sys.argv[2], until=sys.argv[3]):
+    print(record.data.decode())' "$url" "@$2" "@$3" ;;
+	*) logbroker "$1" --since "@$2" --until "@$3" t ;;
+	esac
+}
+
+has_passed() {
+	[ "$(date +%s%3N)" -ge "$1" ]
+}
+
+trickle() {
+	local count=0
+	until [ -e enough ]; do
+		echo $((count += 1))
+		sleep 0.02
+	done
+}
+
+# The follower runs through the end of its period. The others start right at it, like a job of cron.
+reports_that_meet_have_each_record_once() {
+	local reader producer meeting reports=()
+	start_with_gateway
+	trickle | logbroker produce --linger 0 t &
+	producer=$!
+	meeting=$(($(date +%s) + 2))
+	read_period follow 0 $meeting >follow.first &
+	reports+=($!)
+	await has_passed $((meeting * 1000))
+	for reader in "${readers[@]}"; do
+		[ "$reader" != follow ] || continue
+		read_period "$reader" 0 $meeting >"$reader.first" &
+		reports+=($!)
+	done
+	for reader in "${reports[@]}"; do
+		wait "$reader"
+	done
+	touch enough
+	wait $producer
+	logbroker consume t | sort -n >all
+	for reader in "${readers[@]}"; do
+		read_period "${reader/follow/consume}" $meeting 4000000000 | sort -n - "$reader.first" | cmp - all
+	done
+	stop_broker
+}
+
+# set_flushes hold | work
+set_flushes() {
+	printf %s "$1" >flushes.next
+	mv flushes.next flushes
+}
+
+# A worker's first flush runs on a thread, so the worker still answers.
+a_report_waits_for_the_flush_of_its_last_record() {
+	local reader meeting reports=()
+	LD_PRELOAD=$badsync BADSYNC_FILE=$PWD/flushes start_with_gateway
+	set_flushes hold
+	echo unflushed | logbroker produce t/1 &
+	await test -d flushes.held
+	meeting=$(($(date +%s) + 1))
+	await has_passed $((meeting * 1000 + 500))
+	for reader in "${readers[@]}"; do
+		read_period "$reader" 0 $meeting >"$reader.first" &
+		reports+=($!)
+	done
+	read_period follow $meeting $((meeting + 2)) >second &
+	reports+=($!)
+	sleep 0.7	# A reader that does not wait ends meanwhile.
+	set_flushes work
+	for reader in "${reports[@]}"; do
+		wait "$reader"
+	done
+	for reader in "${readers[@]}"; do
+		[ "$(<"$reader.first")" = unflushed ]
+	done
+	[ ! -s second ]
+	stop_broker
+}
+
+periods_stay_exact_after_a_restart() {
+	local meeting
+	start_with_gateway
+	seq 300 | logbroker produce --batch-records 1 t
+	meeting=$(($(date +%s) + 1))
+	await has_passed $((meeting * 1000))
+	seq 301 600 | logbroker produce --batch-records 1 t
+	stop_broker
+	start_with_gateway
+	read_period consume 0 $meeting | sort -n | cmp - <(seq 300)
+	read_period consume $meeting 4000000000 | sort -n | cmp - <(seq 301 600)
+	[ -z "$(read_period "${readers[-1]}" 0 0)" ]
+	stop_broker
+}
+
+the_gateway_waits_for_a_second_that_is_about_to_begin() {
+	local meeting
+	start_with_gateway
+	meeting=$(($(date +%s) + 1))
+	await has_passed $((meeting * 1000 - 450))
+	read_period curl 0 $meeting
+	has_passed $((meeting * 1000))
+	stop_broker
+}
+
+check reports_that_meet_have_each_record_once
+check a_report_waits_for_the_flush_of_its_last_record
+check periods_stay_exact_after_a_restart
+! command -v curl >/dev/null || check the_gateway_waits_for_a_second_that_is_about_to_begin
+finish
