@@ -12,7 +12,7 @@ test_helpers += %D%/far_disk.so
 %C%_far_disk_so_LDFLAGS = -Wc,-shared
 %C%_far_disk_so_LDADD =
 EXTRA_DIST += %D%/KafkaLoad.java %D%/README %D%/broker.sh %D%/goals.sh %D%/http.sh %D%/method.sh %D%/peers.sh %D%/sizing.sh \
-	%D%/cloud.sh %D%/modes.sh %D%/placement.sh %D%/posts.lua %D%/stored.sh %D%/sustained.sh
+	%D%/cloud.sh %D%/modes.sh %D%/placement.sh %D%/posts.lua %D%/stored.sh %D%/sustained.sh %D%/tool.sh
 EXTRA_DIST += %D%/clients_python.py %D%/clients_python.sh
 EXTRA_DIST += %D%/clients_go.sh %D%/go/go.mod %D%/go/go.sum %D%/go/main.go
 EXTRA_DIST += %D%/clients_node.mjs %D%/clients_node.sh

@@ -156,6 +156,7 @@ add_tool_and_examples() {
 	print_recipe logbroker.1 'dd of=/var/log/' >log_file.sh
 	ln -s "$build/client/examples/follow" follow
 	add_reader 'follow --checkpoint' '' logbroker follow --checkpoint position t
+	add_reader 'follow --exec cat' 250 logbroker follow --checkpoint position --exec cat t
 	add_reader 'follow --exec-batch cat' '' logbroker follow --checkpoint position --exec-batch cat t
 	add_reader 'the forwarder' 250 sh ../../forwarder.sh
 	add_reader "the log file's recipe" 250 sh ../../log_file.sh

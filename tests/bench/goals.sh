@@ -36,6 +36,8 @@
 . "$(dirname "$0")/stored.sh"
 # shellcheck source=tests/bench/sustained.sh
 . "$(dirname "$0")/sustained.sh"
+# shellcheck source=tests/bench/tool.sh
+. "$(dirname "$0")/tool.sh"
 # shellcheck source=tests/links/link.sh
 . "$(dirname "$0")/../links/link.sh"
 
@@ -410,7 +412,7 @@ fi
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers delivery replay sequence random start \
     backup clients crash times modes P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $placement_rows \
-    $durable_rows $http_rows}"
+    pipe exec exec_batch $durable_rows $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"
