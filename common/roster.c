@@ -623,7 +623,7 @@ compute_rate(const struct row *row, int64_t now_ns)
 
 /*
  * A reader whose connection is closed does not count, because it may never return. If it does return, its refused read is counted
- * instead.
+ * instead. The supervisor makes an exception for named readers.
  */
 static bool
 can_be_overtaken(const struct row *row)
@@ -643,7 +643,8 @@ roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry)
 		*entry = (struct roster_entry){ copy.connection, copy.peer, (int32_t)(copy.key / 2), copy.key % 2, copy.position,
 			.idle_ns = copy.state == ROSTER_WAITING ? 0 : MAX(now_ns - copy.active_ns, 0),
 			.records_per_s = compute_rate(&copy, now_ns), .closed = copy.closed_ns != 0,
-			.needs = can_be_overtaken(&copy) ? MAX(copy.position, copy.sent_end) : INT64_MAX };
+			.needs = can_be_overtaken(&copy) ? MAX(copy.position, copy.sent_end) : INT64_MAX,
+			.received = MAX(copy.position, copy.sent_end), .counted = copy.counted != UNCOUNTED };
 		for (int i = 0; i < ROSTER_NAME_BYTES && name[i] > ' ' && name[i] <= '~'; i++)
 			entry->name[i] = name[i];
 		return true;
@@ -661,6 +662,23 @@ roster_count_overtaken(uint32_t cursor, const struct roster_entry *entry)
 		return false;
 	overtaken[entry->partition]++;
 	return true;
+}
+
+void
+roster_add_overtaken(int32_t partition)
+{
+	overtaken[partition]++;
+}
+
+uint64_t
+roster_hash_name(const char *name, int64_t seed)
+{
+	uint64_t hash = (uint64_t)seed;
+
+	do
+		hash = (hash ^ (unsigned char)*name) * UINT64_C(0x9e3779b97f4a7c15);
+	while (*name++ != '\0');
+	return hash;
 }
 
 const char *

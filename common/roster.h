@@ -55,7 +55,10 @@ struct roster_entry {
 	int64_t idle_ns;
 	double records_per_s;
 	int64_t needs;		/* a log start above this offset has overtaken the reader */
+	int64_t received;	/* the end of the records that the reader has got */
+	bool counted;		/* as overtaken */
 	bool closed;		/* a copy from roster_close_http */
+	bool gone;		/* no longer in the roster; see supervisor/status/gone.h */
 	char name[ROSTER_NAME_BYTES + 1];	/* printable ASCII without spaces, padded with zeros; "": none */
 };
 
@@ -75,6 +78,12 @@ bool roster_next(uint32_t *cursor, int64_t now_ns, struct roster_entry *entry);
 
 /* Counts the reader that roster_next has just returned as overtaken. Returns false if it is counted already. */
 bool roster_count_overtaken(uint32_t cursor, const struct roster_entry *entry);
+
+/* Counts a reader that has no row. */
+void roster_add_overtaken(int32_t partition);
+
+/* Use the upper bits. Clients choose the names, so they must not know the seed. */
+uint64_t roster_hash_name(const char *name, int64_t seed);
 
 /* Writes "user:1000", "10.0.0.1:4711" or "[::1]:4711" into `text`, of ACCESS_TEXT_BYTES, and returns it. */
 const char *roster_describe(const struct roster_peer *peer, char *text);

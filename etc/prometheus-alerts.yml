@@ -158,9 +158,9 @@ groups:
           summary: '{{ or $labels.reader "A reader" }} repeats the same records of {{ $labels.topic }} on {{ $labels.instance }}'
           description: Read the consumer's log. Correct the program, or see "Step over a record" in logbroker-operations(7).
 
-      # The next three alerts cover checkpoints first, then connected readers.
+      # The next three alerts cover checkpoints first, then the readers that the broker lists.
       # A slow HTTP reader can be missing between two batches, so its lag is the maximum of 5 minutes.
-      # A job may run only daily, so it must be 25 hours behind; a connected reader 5 minutes.
+      # A job may run only daily, so it must be 25 hours behind; a connected reader 5 minutes. A gone reader may be a job.
       # A replay raises the lag once. The delay exceeds the 15 minutes for which that looks like growth.
       - alert: LogbrokerReaderFallingBehind
         expr: |
@@ -170,9 +170,9 @@ groups:
                   + logbroker_checkpoint_lag_records offset 25h
                 unless logbroker_checkpoint_lag_records < logbroker_checkpoint_lag_records offset 15m
             or
-              max_over_time(logbroker_partition_reader_lag_records[5m])
-                  > max_over_time(logbroker_partition_reader_lag_records[5m] offset 15m)
-                and max_over_time(logbroker_partition_reader_lag_records[5m])
+              max_over_time(logbroker_partition_connected_lag_records[5m])
+                  > max_over_time(logbroker_partition_connected_lag_records[5m] offset 15m)
+                and max_over_time(logbroker_partition_connected_lag_records[5m])
                   > logbroker_partition_high_watermark - logbroker_partition_high_watermark offset 5m
           )
         for: 30m

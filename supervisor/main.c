@@ -526,7 +526,8 @@ assemble(struct broker *broker)
 	if (broker->orders == NULL)
 		return fail("orders");
 	broker->reloading = (struct reloading){ .reload = &broker->reload, .orders = broker->orders, .crew = broker->crew,
-		.notify = &broker->notify, .is_invalid = settings->has_unknown_names };
+		.notify = &broker->notify, .gone = &broker->status.gone,
+		.is_invalid = settings->has_unknown_names };
 	broker->service = service_new(broker->base, &broker->notify, broker->crew, broker->handover, &broker->boards,
 	    &broker->reloading.pending);
 	if (broker->service == NULL)

@@ -11,7 +11,7 @@
 
 #include "common/clock.h"
 #include "supervisor/status/counters.h"
-#include "supervisor/status/readers.h"
+#include "supervisor/status/gone.h"
 
 enum { BUCKET_BITS = 17 };	/* a bucket for each row of the roster, because each can be a consumer */
 
@@ -21,7 +21,7 @@ struct reading {
 	float records_per_s;
 	int32_t partition;
 	uint32_t next;
-	bool closed, overtaken;
+	bool closed, gone, overtaken;
 };
 
 struct key {
@@ -52,12 +52,7 @@ struct tally {
 static size_t
 hash_key(const struct topic *topic, const char *name, int64_t seed)
 {
-	uint64_t hash = (uint64_t)seed;
-
-	do
-		hash = (hash ^ (unsigned char)*name) * UINT64_C(0x9e3779b97f4a7c15);
-	while (*name++ != '\0');
-	return ((size_t)(hash >> (64 - BUCKET_BITS)) + (size_t)topic->first_number) % (1 << BUCKET_BITS);
+	return ((size_t)(roster_hash_name(name, seed) >> (64 - BUCKET_BITS)) + (size_t)topic->first_number) % (1 << BUCKET_BITS);
 }
 
 /* `name` is padded with zeros. */
@@ -83,7 +78,7 @@ ensure_key(struct tally *tally, const struct topic *topic, const char *name, int
 static void
 add_reading(struct tally *tally, const struct pages_view *view, const struct roster_entry *entry)
 {
-	const struct topic *topic = readers_find_topic(view->topics, entry);
+	const struct topic *topic = counters_find_topic(view->topics, entry->partition);
 	struct key *key = ensure_key(tally, topic, entry->name, view->now_ns);
 	struct counters_slot slot;
 
@@ -95,6 +90,7 @@ add_reading(struct tally *tally, const struct pages_view *view, const struct ros
 		.partition = entry->partition,
 		.next = key->readings,
 		.closed = entry->closed,
+		.gone = entry->gone,
 		.overtaken = entry->needs < slot.log_start,
 	};
 	key->readings = tally->reading_count;
@@ -106,7 +102,8 @@ count_reading(struct consumer *consumer, const struct key *key, const struct rea
 	if (mark->counted != key) {
 		mark->counted = key;
 		mark->lag = 0;
-		consumer->partitions++;
+		if (!reading->gone)
+			consumer->partitions++;
 	}
 	if (reading->lag > mark->lag) {
 		consumer->lag += MIN(reading->lag - mark->lag, INT64_MAX - consumer->lag);
@@ -114,6 +111,7 @@ count_reading(struct consumer *consumer, const struct key *key, const struct rea
 	}
 	consumer->idle_ns = MAX(consumer->idle_ns, reading->idle_ns);
 	consumer->records_per_s += reading->records_per_s;
+	consumer->gone |= reading->gone;
 	consumer->overtaken |= reading->overtaken;
 }
 
@@ -193,8 +191,10 @@ consumers_sum(struct consumers *consumers, const struct pages_view *view, size_t
 	tally->reading_count = tally->key_count = 0;
 	memset(tally->buckets, 0, sizeof(tally->buckets));
 	memset(tally->marks, 0, mark_bytes);
-	for (uint32_t cursor = 0; roster_next(&cursor, view->now_ns, &entry);)
-		if (entry.role == ROSTER_READER)
+	for (uint32_t cursor = 0; gone_next(view, &cursor, &entry);)
+		if (tally->reading_count == ROSTER_ROWS)
+			consumers->incomplete = true;
+		else if (entry.role == ROSTER_READER)
 			add_reading(tally, view, &entry);
 	result = select_rows(consumers, tally, limit);
 	free(tally);
@@ -210,9 +210,9 @@ consumers_put_json(struct page *page, const struct consumer *consumer)
 	else
 		page_put_text(page, "null");
 	page_print(page, ",\"lag\":%" PRId64 ",\"partitions\":%d,\"topic_partitions\":%d,\"records_per_second\":%.1f,"
-	    "\"idle_seconds\":%.3f,\"overtaken\":%s}", consumer->lag, (int)consumer->partitions,
+	    "\"idle_seconds\":%.3f,\"overtaken\":%s,\"gone\":%s}", consumer->lag, (int)consumer->partitions,
 	    (int)consumer->topic->partition_count, consumer->records_per_s, (double)consumer->idle_ns / CLOCK_NS_PER_S,
-	    consumer->overtaken ? "true" : "false");
+	    consumer->overtaken ? "true" : "false", consumer->gone ? "true" : "false");
 }
 
 void
@@ -234,6 +234,8 @@ consumers_put_rows(struct page *page, const struct pages_view *view, const struc
 		    row->overtaken ? " overtaken" : "");
 		if (row->name[0] != '\0')
 			page_print(page, "name %s\n", row->name);
+		if (row->gone)
+			page_put_text(page, "gone\n");
 	}
 	free(consumers.rows);
 }

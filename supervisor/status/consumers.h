@@ -12,8 +12,9 @@ struct consumer {
 	const struct topic *topic;
 	int64_t lag, idle_ns;
 	double records_per_s;
-	int32_t partitions;
+	int32_t partitions;	/* without the gone ones */
 	bool overtaken;
+	bool gone;		/* from at least one partition */
 	char name[ROSTER_NAME_BYTES + 1];	/* "": the readers without a name */
 };
 

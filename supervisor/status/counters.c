@@ -1,6 +1,9 @@
 /* The table of counters; see counters.h. Metric names, labels and JSON keys are public: never change one. */
 #include "supervisor/status/counters.h"
 
+#include <stdlib.h>
+#include <sys/param.h>
+
 #include "common/roster.h"
 
 #define VIEW(member) COUNTERS_PLAIN, .offset = offsetof(struct pages_view, member)
@@ -94,7 +97,8 @@ const struct counter counters_partition[] = {
 	{ PARTITION(produced_bytes), "produced_bytes_total", .help = "Bytes of payload appended.", .json = "produced_bytes" },
 	{ SLOT(readers), "partition_readers", .help = "Open connections that read the partition.", .json = "readers" },
 	{ SLOT(reader_lag), "partition_reader_lag_records", .json = "reader_lag",
-	    .help = "Largest lag of a connected reader; 0 without readers." },
+	    .help = "Largest lag of a reader that is connected or gone; 0 without readers." },
+	{ SLOT(connected_lag), "partition_connected_lag_records", .help = "The same without the gone readers." },
 	{ SLOT(overtaken), "partition_reads_overtaken_total",
 	    .help = "Reads of removed records, and readers that the log start passed." },
 	{ 0 },
@@ -122,6 +126,12 @@ counters_get(const struct counter *counter, const void *base, int64_t *value)
 	return counter->source != COUNTERS_OFFSET || slot->opened;
 }
 
+static int64_t
+measure_lag(const struct counters_slot *slot, int64_t position)
+{
+	return MAX(slot->high_watermark, position) - position;
+}
+
 void
 counters_read_slot(const struct pages_view *view, const struct topic *topic, int32_t partition, struct counters_slot *slot)
 {
@@ -135,9 +145,10 @@ counters_read_slot(const struct pages_view *view, const struct topic *topic, int
 	slot->failed = slot->state == BOARD_CLOSED || slot->state == BOARD_FAILED;
 	board_read(slot->board, &slot->log_start, &slot->high_watermark, &slot->durable_end);
 	slot->readers = readers.count;
-	slot->reader_lag = readers.count > 0 && slot->high_watermark > readers.lowest_position ?
-	    slot->high_watermark - readers.lowest_position : 0;
-	slot->has_overtaken_reader = readers.count > 0 && readers.lowest_need < slot->log_start;
+	slot->connected_lag = readers.count > 0 ? measure_lag(slot, readers.lowest_position) : 0;
+	slot->reader_lag = MAX(slot->connected_lag, readers.gone_count > 0 ? measure_lag(slot, readers.lowest_gone_position) : 0);
+	slot->has_reader = readers.count + readers.gone_count > 0;
+	slot->has_overtaken_reader = slot->has_reader && readers.lowest_need < slot->log_start;
 	slot->overtaken = roster_overtaken(number);
 }
 
@@ -198,4 +209,19 @@ counters_count_partitions(const struct topics *topics)
 	for (int32_t i = 0; i < topics->count; i++)
 		count += (size_t)topics->list[i].partition_count;
 	return count;
+}
+
+static int
+compare_number(const void *key, const void *element)
+{
+	const struct topic *topic = element;
+	int32_t partition = *(const int32_t *)key - topic->first_number;
+
+	return partition < 0 ? -1 : partition >= topic->partition_count;
+}
+
+const struct topic *
+counters_find_topic(const struct topics *topics, int32_t number)
+{
+	return bsearch(&number, topics->list, (size_t)topics->count, sizeof(*topics->list), compare_number);
 }

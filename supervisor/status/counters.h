@@ -10,8 +10,9 @@ struct counters_slot {
 	const struct board_partition *board;
 	bool opened;
 	int64_t log_start, high_watermark, durable_end, failed;
-	int64_t readers, reader_lag, overtaken;
-	bool has_overtaken_reader;
+	int64_t readers, connected_lag, overtaken;
+	int64_t reader_lag;	/* also of gone readers */
+	bool has_reader, has_overtaken_reader;	/* connected or gone */
 };
 
 enum counters_source {
@@ -59,5 +60,8 @@ struct counters_totals {
 };
 struct counters_totals counters_sum_totals(const struct pages_view *view);
 size_t counters_count_partitions(const struct topics *topics);
+
+/* Returns the topic of a partition's number (topic->first_number). */
+const struct topic *counters_find_topic(const struct topics *topics, int32_t number);
 
 #endif

@@ -72,7 +72,7 @@ find_largest_lag(const struct pages_view *view)
 	for (int32_t i = 0; i < view->topics->count; i++)
 		for (int32_t k = 0; k < view->topics->list[i].partition_count; k++) {
 			counters_read_slot(view, &view->topics->list[i], k, &slot);
-			if (slot.readers > 0 && slot.reader_lag > lag)
+			if (slot.has_reader && slot.reader_lag > lag)
 				lag = slot.reader_lag;
 		}
 	return lag;

@@ -19,6 +19,7 @@
 
 struct consumers;
 struct evbuffer;
+struct gone;
 struct rates;
 
 /* The processor time of a process and of those that it has replaced. */
@@ -51,8 +52,9 @@ struct pages_worker {
 };
 
 struct pages_readers {
-	int64_t count, lowest_position;
-	int64_t lowest_need;	/* see roster_entry.needs */
+	int64_t count, lowest_position;		/* without the gone readers */
+	int64_t gone_count, lowest_gone_position;
+	int64_t lowest_need;			/* of all; see roster_entry.needs */
 };
 
 struct pages_view {
@@ -78,6 +80,7 @@ struct pages_view {
 	const struct topics *topics;
 	const struct pages_worker *workers;	/* topics->group_count of them */
 	const struct pages_readers *readers;	/* by a partition's number (topic->first_number); NULL: not collected */
+	struct gone *gone;
 	const struct consumers *consumers;	/* NULL: not collected, or show_readers is off */
 };
 

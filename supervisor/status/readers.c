@@ -3,49 +3,40 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "supervisor/status/counters.h"
+#include "supervisor/status/gone.h"
 
 /* An answer has at most this many rows, so that it blocks the loop for less than a millisecond. */
 enum { ANSWER_ROWS = 500 };
 enum { LOGGED_READERS = 10 };	/* each check logs at most this many */
 
 void
-readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns)
+readers_sum(struct pages_readers *sums, const struct pages_view *view)
 {
+	size_t count = counters_count_partitions(view->topics);
 	struct roster_entry entry;
 
-	memset(sums, 0, count * sizeof(*sums));
-	for (uint32_t cursor = 0; roster_next(&cursor, now_ns, &entry);) {
+	for (size_t i = 0; i < count; i++)
+		sums[i] = (struct pages_readers){ 0, INT64_MAX, 0, INT64_MAX, INT64_MAX };
+	for (uint32_t cursor = 0; gone_next(view, &cursor, &entry);) {
 		struct pages_readers *sum = &sums[entry.partition];
 
 		if (entry.role != ROSTER_READER)
 			continue;
-		sum->lowest_position = sum->count > 0 ? MIN(sum->lowest_position, entry.position) : entry.position;
-		sum->lowest_need = sum->count > 0 ? MIN(sum->lowest_need, entry.needs) : entry.needs;
-		sum->count++;
+		sum->lowest_need = MIN(sum->lowest_need, entry.needs);
+		if (entry.gone) {
+			sum->lowest_gone_position = MIN(sum->lowest_gone_position, entry.position);
+			sum->gone_count++;
+		} else {
+			sum->lowest_position = MIN(sum->lowest_position, entry.position);
+			sum->count++;
+		}
 	}
-}
-
-static int
-compare_number(const void *key, const void *element)
-{
-	const struct topic *topic = element;
-	int32_t partition = *(const int32_t *)key - topic->first_number;
-
-	return partition < 0 ? -1 : partition >= topic->partition_count;
-}
-
-const struct topic *
-readers_find_topic(const struct topics *topics, const struct roster_entry *entry)
-{
-	return bsearch(&entry->partition, topics->list, (size_t)topics->count, sizeof(*topics->list), compare_number);
 }
 
 int64_t
@@ -54,14 +45,14 @@ readers_check(const struct pages_view *view)
 	struct roster_entry entry;
 	int64_t count = 0, fresh = 0;
 
-	for (uint32_t cursor = 0; roster_next(&cursor, view->now_ns, &entry);) {
-		const struct topic *topic = readers_find_topic(view->topics, &entry);
+	for (uint32_t cursor = 0; gone_next(view, &cursor, &entry);) {
+		const struct topic *topic = counters_find_topic(view->topics, entry.partition);
 		char peer[ACCESS_TEXT_BYTES], pid[PAGE_NUMBER_BYTES] = "";
 		struct counters_slot slot;
 
 		counters_read_slot(view, topic, entry.partition - topic->first_number, &slot);
 		count += entry.needs < slot.log_start;
-		if (entry.needs >= slot.log_start || !roster_count_overtaken(cursor, &entry) || ++fresh > LOGGED_READERS)
+		if (entry.needs >= slot.log_start || !gone_count_overtaken(view, cursor, &entry) || ++fresh > LOGGED_READERS)
 			continue;
 		if (entry.peer.pid != 0)
 			snprintf(pid, sizeof(pid), " (pid %d)", (int)entry.peer.pid);
@@ -90,6 +81,8 @@ put_row(struct page *page, const struct pages_view *view, const struct topic *to
 	    entry->records_per_s, entry->idle_ns / CLOCK_NS_PER_MS, entry->needs < slot.log_start ? " overtaken" : "");
 	if (entry->name[0] != '\0')
 		page_print(page, "name %s\n", entry->name);
+	if (entry->gone)
+		page_put_text(page, "gone\n");
 }
 
 void
@@ -103,8 +96,8 @@ readers_put_rows(struct page *page, const struct pages_view *view, const struct 
 		page_print(page, "pid_namespace %ju\n", (uintmax_t)namespace.st_ino);
 	if (roster_is_incomplete(view->now_ns))
 		page_put_text(page, "incomplete\n");
-	while (count < ANSWER_ROWS && roster_next(&cursor, view->now_ns, &entry)) {
-		const struct topic *topic = readers_find_topic(view->topics, &entry);
+	while (count < ANSWER_ROWS && gone_next(view, &cursor, &entry)) {
+		const struct topic *topic = counters_find_topic(view->topics, entry.partition);
 
 		if (only == NULL || topic == only) {
 			put_row(page, view, topic, &entry);

@@ -1,4 +1,4 @@
-/* What the supervisor shows of the roster (common/roster.h): sums for each partition, and the rows themselves. */
+/* What the supervisor shows of the roster and of the gone readers: sums for each partition, and the rows themselves. */
 #ifndef SUPERVISOR_READERS_H
 #define SUPERVISOR_READERS_H
 
@@ -6,10 +6,8 @@
 #include "supervisor/status/page.h"
 #include "supervisor/status/pages.h"
 
-const struct topic *readers_find_topic(const struct topics *topics, const struct roster_entry *entry);
-
-/* Fills `sums`, which has an element for each of `count` partitions. */
-void readers_sum(struct pages_readers *sums, size_t count, int64_t now_ns);
+/* Fills `sums`, which has an element for each partition. */
+void readers_sum(struct pages_readers *sums, const struct pages_view *view);
 
 /*
  * Returns the number of readers that the log start has overtaken. Also counts and logs each of them once, because a hung reader

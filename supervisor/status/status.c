@@ -22,7 +22,8 @@ static int
 collect_with_readers(struct status *status, struct pages_view *view)
 {
 	status_collect(status, view);
-	readers_sum(status->readers, counters_count_partitions(status->topics), view->now_ns);
+	gone_update(view);
+	readers_sum(status->readers, view);
 	view->readers = status->readers;
 	if (!status->settings->show_readers)
 		return 0;
@@ -71,6 +72,7 @@ status_free(struct status *status)
 	status->readers = NULL;
 	free(status->consumers.rows);
 	status->consumers.rows = NULL;
+	gone_forget(&status->gone);
 	rates_free(&status->rates);
 	history_free(status->history);
 	status->history = NULL;
@@ -196,6 +198,7 @@ status_collect(struct status *status, struct pages_view *view)
 		.settings = status->settings,
 		.topics = status->topics,
 		.workers = status->workers,
+		.gone = &status->gone,
 	};
 	view->accept_pauses += view->gateway.accept_pauses;
 	status->gateway_cpu = sample_cpu(status->gateway_cpu, view->gateway.pid);
@@ -250,6 +253,7 @@ render_text(void *context, struct evbuffer *to)
 	bool sampled;
 
 	status_collect(status, &view);
+	gone_update(&view);
 	view.readers_overtaken = readers_check(&view);
 	sampled = rates_take(&status->rates, &view) == 0;
 	return pages_status_text(&view, sampled ? &status->rates : NULL, to) == 0 ? 200 : -1;

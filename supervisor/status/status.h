@@ -7,6 +7,7 @@
 #include "supervisor/clients/parking.h"
 #include "supervisor/status/backup_file.h"
 #include "supervisor/status/consumers.h"
+#include "supervisor/status/gone.h"
 #include "supervisor/status/http.h"
 #include "supervisor/status/pages.h"
 #include "supervisor/status/rates.h"
@@ -31,6 +32,7 @@ struct status {
 	struct pages_worker *workers;
 	struct pages_readers *readers;
 	struct consumers consumers;
+	struct gone gone;
 	struct rates rates;
 	struct history *history;
 	struct event *sampler;

@@ -144,6 +144,8 @@ quiet ReaderFallingBehind 50 'the lag grows with the load, but stays seconds' $s
 quiet ReaderFallingBehind 50 'a topic is idle, and its reader pauses at the log start' $start 500x50 $end 9000x50 $lag 8500x50 \
     $job_start 500x50 $job_offset 500x50 $job_lag 8500x50
 
+quiet ReaderFallingBehind 50 'a job is gone until its next run' $start 0x50 $end 0+100x50 "$lag{}" 0+100x50
+warns ReaderNearLogStart 30 'a reader is gone' $start 0+100x30 $end 5000+100x30 "$lag{}" 2000+100x30
 warns ReaderNearLogStart 30 'a reader has stopped' $start 0+100x30 $end 5000+100x30 $lag 2000+100x30
 warns ReaderNearLogStart 20 'a job has stopped, and retention removes one segment' \
     $job_start '0x7 1000x12' $job_offset 1500x20 $job_lag 6000+100x20

@@ -10,7 +10,7 @@
 # Worker.java keeps up as java-quick, and python-quiet reads a topic without records.
 # python-crashing fails at the same record after each restart. The shipped rule LogbrokerReaderStuck must report only this one.
 #
-# The broker forgets a killed share only after a minute, so all steps are one check.
+# A killed share is gone only after a minute, so all steps are one check.
 #
 # shellcheck disable=SC2317 # check and await call the functions
 set -u
@@ -205,10 +205,15 @@ has_row_soon() {
 	return 1
 }
 
+is_half_gone() {
+	logbroker clients --summary -o jsonl orders | tee row.err |
+	    jq -es "map(select(.reader == \"$1\")) | length == 1 and all(.gone and .partitions == 2 and .lag >= 4 * $batch)" >/dev/null
+}
+
 expect_rows() {
 	local library
 	for library in "${libraries[@]}"; do
-		await_slowly has_row "$library-halved" 0,2 0 $batch
+		await_slowly is_half_gone "$library-halved"
 		await_slowly has_row "$library-quick" 0,1,2,3 0 $batch
 		has_row_soon "$library-slow"
 	done
@@ -236,7 +241,7 @@ only_faulty_consumers_raise_alerts_and_these_stay_on() {
 	run_crash_loop &
 	loop=$!
 	start_prometheus
-	# The row of a hung consumer goes a minute after its connection, so check it first.
+	# A hung consumer is gone a minute after its connection, so check its partitions first.
 	for library in "${libraries[@]}"; do
 		await_slowly has_row "$library-hung" 0,1,2,3 $((2 * batch)) infinite
 	done

@@ -32,6 +32,9 @@ print_case() {
 		series=$1
 		[[ $series == *'{'* ]] || series+='{}'
 		echo "  - {series: '${series/\{/\{$target,}', values: '$2'}"
+		# A reader is connected, unless the case writes braces after this name.
+		[ "$1" != logbroker_partition_reader_lag_records ] ||
+		    echo "  - {series: 'logbroker_partition_connected_lag_records{$target}', values: '$2'}"
 		shift 2
 	done
 }
@@ -158,10 +161,10 @@ expect_mailer() {
 	promtool test rules mailer.yml
 }
 
-# The share's row goes after six minutes. In the second case, the broker also restarts, and the share works again at minute 18.
+# The share is gone after six minutes. In the second case, the broker also restarts, and the share works again at minute 18.
 the_alert_for_a_hung_share_has_no_gap() {
-	expect_mailer '2x5 1x14' '0+60x5 0x14' '0+10x5 0x14' HungOrAbsent 5 20
-	expect_mailer '2x5 1x3 stale 1x6 2x2' '0+60x5 0x3 stale 0x9' '0+10x5 0x3 stale 0x9' HungOrAbsent 5 18
+	expect_mailer '2x5 1x14' 0+60x20 0+10x20 HungOrAbsent 5 20
+	expect_mailer '2x5 1x3 stale 1x6 2x2' '0+60x9 stale 0x9' '0+10x9 stale 0x9' HungOrAbsent 5 18
 }
 
 a_late_consumer_that_dies_always_has_an_alert() {

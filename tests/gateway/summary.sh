@@ -47,7 +47,7 @@ the_tool_prints_the_sums() {
 		t 30 2 of 4 0.0 0s billing
 		u 0 1 of 1 0.0 0s (unnamed)
 	END
-	[[ $(logbroker clients --summary -o json t) =~ ^"[$row"'"idle_seconds":'[0-9.]+',"overtaken":false}]'$ ]]
+	[[ $(logbroker clients --summary -o json t) =~ ^"[$row"'"idle_seconds":'[0-9.]+',"overtaken":false,"gone":false}]'$ ]]
 	[[ $(logbroker clients --summary -o jsonl u) == '{"topic":"u","reader":null,'* ]]
 	has_status 3 logbroker clients --summary typo 2>typo.err
 }
@@ -78,6 +78,30 @@ http_shows_500_rows_and_the_tool_all() {
 	[ "$(logbroker clients --summary -o jsonl | wc -l)" -eq 507 ]
 }
 
+# The rows of a gateway that dies go at once. Those of a closed connection go after a minute; see tests/unit/test_consumers.c.
+a_named_reader_that_left_with_a_lag_stays_until_it_returns() {
+	broker_keys='show_readers = yes' start_with_readers
+	get gateway 'topics/t/0?offset=10&reader=done' >records
+	await shows status.json '"reader":"done"'
+	kill -KILL "$(grep -oP '"gateway":.*?"pid":\K[0-9]+' page.err)"
+	await shows status.json '"consumers":\[\{"topic":"t","reader":"billing","lag":30,"partitions":0,[^}]*"gone":true\}\]'
+	logbroker produce t/1 <<<later
+	shows metrics '^logbroker_reader_lag_records\{topic="t",reader="billing"\} 31$'
+	shows metrics '^logbroker_partition_reader_lag_records\{topic="t",partition="1"\} 21$'
+	shows metrics '^logbroker_partition_connected_lag_records\{topic="t",partition="1"\} 0$'
+	logbroker trim --all --apply t/1 >trim.err
+	await shows status 'has overtaken 1 reader;'
+	shows metrics '^logbroker_partition_reads_overtaken_total\{topic="t",partition="1"\} 1$'
+	logbroker clients >clients.err
+	grep -qE '^t +1 read +0 +21 .* reader billing \(gone\) \(overtaken\)$' clients.err
+	logbroker clients --summary | grep -qE '^t +31 +0 of 4 .* billing \(gone\) \(overtaken\)$'
+	get gateway 'topics/t/1?offset=21&reader=billing' >records
+	logbroker clients --summary -o json | grep -q '"lag":10,"partitions":1,.*"overtaken":false,"gone":true'
+	logbroker reload >reload.err
+	logbroker clients -o jsonl >clients.err
+	has_status 1 grep -q '"gone":true' clients.err
+}
+
 dev_shows_the_names() {
 	TMPDIR=$PWD logsupervisor --dev --listen 127.0.0.1:0 --http 127.0.0.1:0 --gateway 127.0.0.1:0 >broker.err 2>&1 &
 	await grep -qs '^ready:' broker.err
@@ -90,5 +114,6 @@ echo "Running suite(s): summary"
 check the_tool_prints_the_sums
 check only_show_readers_reveals_the_names
 check http_shows_500_rows_and_the_tool_all
+check a_named_reader_that_left_with_a_lag_stays_until_it_returns
 check dev_shows_the_names
 finish

@@ -244,6 +244,26 @@ describe("the live page", { concurrency: 6 }, () => {
 		});
 	});
 
+	// The gateway's death removes the reader's row at once, which otherwise takes up to six minutes.
+	it("keeps a consumer that is gone, with its lag and its loss", async (test) => {
+		const broker = await Broker.create(test, "orders = 1\n[gateway]\nlisten = 127.0.0.1:0", "show_readers = yes");
+		await broker.produce("orders", 0, 500);
+		await broker.read("mailer", "orders", [0]);
+		const { gateway } = await (await fetch(`${broker.url}status.json`)).json();
+		process.kill(gateway.pid, "SIGKILL");
+		await withPage(broker.url, {}, async (page) => {
+			await see(page, FIRST_CONSUMER, /^mailergoneorders50000 of 1 partition/);
+			await broker.trim("orders");
+			await see(page, "#sentence", "unread records of orders/0 were removed");
+			await see(page, FIRST_CONSUMER, "gone, overtaken");
+			await see(page, FIRST_TOPIC, "500 (mailer)");
+			await takeScreenshot(page, "gone");
+			await broker.read("mailer", "orders", [500]);
+			await see(page, FIRST_CONSUMER, /^maileractiveorders0/);
+			assert.doesNotMatch(await page.textContent("#health"), /unread/);
+		});
+	});
+
 	it("lists the consumers and names the slowest, also on a phone", async (test) => {
 		const broker = await Broker.create(test, "orders = 2\n[gateway]\nlisten = 127.0.0.1:0", "show_readers = yes");
 		const edits = {};

@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "supervisor/status/gone.h"
+#include "supervisor/status/readers.h"
 #include "tests/kit/unit.h"
 
 /* Topic a has the partitions 0 to 3, and b has number 4. */
@@ -26,12 +28,14 @@ static struct topics topics;
 static struct board_partition slots[PARTITIONS];
 static const struct board board = { .slots = slots };
 static const struct pages_worker worker = { .board = &board };
-static const struct pages_view view = { .now_ns = AGO(0), .topics = &topics, .workers = &worker };
+static struct gone gone;
+static struct pages_view view = { .topics = &topics, .workers = &worker, .gone = &gone };
 static int sockets[2];
 
 static void
 set_up(void)
 {
+	view.now_ns = AGO(0);
 	ck_assert_int_eq(topics_init(&topics, 1), 0);
 	ck_assert_int_eq(topics_add(&topics, &(struct topic){ .name = "a", .partition_count = 4 }), 0);
 	ck_assert_int_eq(topics_add(&topics, &(struct topic){ .name = "b", .partition_count = 1 }), 0);
@@ -45,6 +49,7 @@ static void
 tear_down(void)
 {
 	roster_expire_http(INT64_MAX);
+	gone_forget(&gone);
 	topics_free(&topics);
 	close(sockets[0]);
 	close(sockets[1]);
@@ -150,6 +155,99 @@ START_TEST(the_limit_keeps_the_largest_lags)
 }
 END_TEST
 
+static void
+update_after(int seconds)
+{
+	view.now_ns = AGO(-seconds);
+	gone_update(&view);
+}
+
+START_TEST(a_reader_that_left_with_a_lag_stays_for_a_day)
+{
+	add_reader((struct reader){ "x", 0, 5, 0, true });
+	add_reader((struct reader){ "x", 1, 0, 0, true });
+	add_reader((struct reader){ "x", 4, 0, 0, true });
+	add_reader((struct reader){ "", 0, 9, 0, true });
+	update_after(0);
+	update_after(ROSTER_CLOSED_S + 1);
+	expect_rows("consumer a 0 4 5 0.0 61000\nname x\ngone\n");
+	slots[1].high_watermark += 2;
+	slots[4].high_watermark += 2;
+	update_after(GONE_KEEP_S - 1);
+	expect_rows("consumer a 0 4 7 0.0 86399000\nname x\ngone\n");
+	update_after(GONE_KEEP_S);
+	expect_rows("");
+}
+END_TEST
+
+START_TEST(a_live_share_does_not_hide_a_gone_one)
+{
+	add_reader((struct reader){ "x", 0, 1, 0, false });
+	add_reader((struct reader){ "x", 1, 20, 0, true });
+	update_after(0);
+	update_after(100);
+	expect_rows("consumer a 1 4 21 0.0 100000\nname x\ngone\n");
+	add_reader((struct reader){ "x", 1, 3, -100, false });
+	update_after(100);
+	expect_rows("consumer a 2 4 4 0.0 100000\nname x\n");
+}
+END_TEST
+
+/* The log start passes the reader while it is connected, closed or gone. */
+START_TEST(a_loss_shows_without_a_pause_and_counts_once)
+{
+	struct roster_ticket ticket = add_reader((struct reader){ "x", 0, 50, 0, false });
+
+	for (int step = 0; step < 4; step++) {
+		if (step == _i)
+			slots[0].log_start = END;
+		if (step == 1)
+			roster_close_http(&ticket, AGO(-40));
+		update_after(step * 55);
+		ck_assert_int_eq(readers_check(&view), step >= _i);
+		ck_assert_int_eq(roster_overtaken(0), step >= _i);
+	}
+	expect_rows("consumer a 0 4 50 0.0 165000 overtaken\nname x\ngone\n");
+}
+END_TEST
+
+START_TEST(the_old_row_of_a_reader_that_has_returned_is_neither_overtaken_nor_kept)
+{
+	add_reader((struct reader){ "x", 0, 0, 9, false });
+	add_reader((struct reader){ "x", 0, 50, 0, true });
+	slots[0].log_start = END;
+	update_after(0);
+	ck_assert_int_eq(readers_check(&view), 0);
+	update_after(100);
+	expect_rows("consumer a 1 4 0 0.0 109000\nname x\n");
+}
+END_TEST
+
+/* A reader's lag is its age in seconds, plus one. */
+START_TEST(the_newest_gone_names_stay)
+{
+	struct consumers consumers;
+	char name[ROSTER_NAME_BYTES + 1];
+
+	for (int i = 0; i < 150; i++) {
+		int age_s = i * 77 % 150;
+		struct roster_ticket ticket;
+
+		snprintf(name, sizeof(name), "r%d", i);
+		ticket = add_reader((struct reader){ name, 0, age_s + 1, age_s, false });
+		roster_note_read(&ticket, 1, END, ROSTER_ACTIVE, AGO(age_s));
+		update_after(0);
+		roster_remove(ticket.root);
+	}
+	update_after(0);
+	ck_assert_int_eq(consumers_sum(&consumers, &view, CONSUMERS_HTTP_ROWS), 0);
+	ck_assert_uint_eq(consumers.count, GONE_NAMES);
+	for (int i = 0; i < GONE_NAMES; i++)
+		ck_assert_int_eq(consumers.rows[i].lag, GONE_NAMES - i);
+	free(consumers.rows);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -161,5 +259,10 @@ main(void)
 	tcase_add_test(tests, each_partition_has_its_own_watermark);
 	tcase_add_test(tests, the_rates_of_readers_add_up_without_those_of_writers);
 	tcase_add_test(tests, the_limit_keeps_the_largest_lags);
+	tcase_add_test(tests, a_reader_that_left_with_a_lag_stays_for_a_day);
+	tcase_add_test(tests, a_live_share_does_not_hide_a_gone_one);
+	tcase_add_loop_test(tests, a_loss_shows_without_a_pause_and_counts_once, 0, 3);
+	tcase_add_test(tests, the_old_row_of_a_reader_that_has_returned_is_neither_overtaken_nor_kept);
+	tcase_add_test(tests, the_newest_gone_names_stay);
 	return unit_run(suite);
 }

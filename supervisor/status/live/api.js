@@ -10,7 +10,7 @@
  * @typedef {{listen: string[], state: string, pid: ?number, restarts: number, connections: number, followers: number,
  *     buffer_bytes: number, records_appended: number, records_read: number}} Gateway
  * @typedef {{topic: string, reader: ?string, lag: number, partitions: number, topic_partitions: number,
- *     records_per_second: number, idle_seconds: number, overtaken: boolean}} Consumer
+ *     records_per_second: number, idle_seconds: number, overtaken: boolean, gone: boolean}} Consumer
  * @typedef {{name: string, late: boolean, text: string}} BackupProblem
  * @typedef {{age_seconds: number, age_known: boolean, max_age_seconds: ?number, overdue: boolean, report_age_seconds: ?number,
  *     copied_bytes: ?number, total_bytes: ?number, problems: BackupProblem[]}} Backup

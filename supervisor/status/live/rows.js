@@ -64,7 +64,7 @@ export function listPartitions({ status: { workers }, logs }) {
 	return logs.map((log, index) => {
 		const worker = workers[log.group];
 		const activity = worker.state === "serving" ?
-			{ rate: log.rate, readers: log.readers, lag: log.readers ? log.reader_lag : null } :
+			{ rate: log.rate, readers: log.readers, lag: log.readers || log.reader_lag ? log.reader_lag : null } :
 			{ rate: null, readers: null, lag: null };
 		// Log lines and /healthz write TOPIC-N, and the tool writes TOPIC/N.
 		const names = { name: `${log.topic}/${log.partition}`, aliases: `${log.topic}-${log.partition}` };
@@ -153,8 +153,11 @@ export function markSpaceUser(topic, users) {
  * @returns {State}
  */
 function describeConsumer(consumer) {
+	const gone = consumer.partitions > 0 ? "partly gone" : "gone";
 	if (consumer.overtaken)
-		return { text: "overtaken", tone: "bad" };
+		return { text: consumer.gone ? `${gone}, overtaken` : "overtaken", tone: "bad" };
+	if (consumer.gone)
+		return { text: gone, tone: "warning" };
 	if (consumer.idle_seconds >= IDLE_S)
 		return { text: "idle", tone: consumer.reader ? "warning" : "good" };
 	if (consumer.reader && consumer.partitions < consumer.topic_partitions)
