@@ -16,6 +16,7 @@
 #include "client/tool/printer.h"
 #include "client/tool/progress.h"
 #include "client/tool/selection.h"
+#include "client/tool/start.h"
 #include "client/tool/timestamps.h"
 #include "client/tool/verb.h"
 #include "client/tool/waiting.h"
@@ -36,22 +37,20 @@ struct consume {
 	const char *selection;		/* from -p or TOPIC/N; NULL: all partitions */
 	int32_t *partitions;		/* the same as numbers */
 	size_t partition_count;
-	bool selection_valid;		/* the library asks for positions only after it has found all partitions */
 	struct lb_subscription *subscription;
 	struct progress progress;
+	struct start start;
 	struct waiting waiting;
 	struct wear wear;
 	struct timestamps timestamps;
 	struct command command;
 	struct printer printer;
 	bool starting;			/* the next position from the subscription is a partition's start */
-	int32_t first_added;		/* from here on, a partition without a position is new, so its removed records are lost */
 	int result;			/* enum tool_exit of a failure on our side */
 	int64_t waited_ns;		/* for the broker, since the last batch or part of an answer */
 	uint64_t arrivals;		/* the last result of lb_subscription_progress */
 	int64_t silent_ns;		/* waited since a request timed out */
 	bool wait_said;
-	bool spread_said;		/* that an offset of --from applies to several partitions */
 	bool stopped;			/* the subscription has; `failure` tells why, with code 0 at its good end */
 	struct lb_error failure;
 	struct output output;
@@ -96,17 +95,6 @@ select_partitions(struct consume *consume)
 	while (rest != NULL && *rest != '\0')
 		consume->partitions[consume->partition_count++] = selection_next(&rest);
 	return TOOL_DONE;
-}
-
-/* Notes the partitions for the lag report. A run that only moves positions leaves the note. */
-static int
-note_selection(struct consume *consume)
-{
-	struct checkpoint *checkpoint = &consume->progress.checkpoint;
-
-	if (checkpoint->path == NULL || (consume->options->from != OPTIONS_FROM_CHECKPOINT && !checkpoint_is_empty(checkpoint)))
-		return TOOL_DONE;
-	return checkpoint_select(checkpoint, consume->selection);
 }
 
 /* ---- a batch ---- */
@@ -205,189 +193,41 @@ note_stop(void *context, const struct lb_error *error)
 
 /* ---- checkpoints ---- */
 
-/* An offset usually comes from one partition, and skips unrelated records in the others. */
-static void
-say_spread(struct consume *consume)
-{
-	const struct options *options = consume->options;
-
-	if (options->from == OPTIONS_FROM_OFFSET && options->from_number > 0 && !consume->spread_said)
-		tool_say("--from %" PRId64 " applies to each partition; for only one, write %s/N", options->from_number,
-		    consume->topic);
-	consume->spread_said = true;
-}
-
-/* --from and tail override a saved position. A service that always passes --from loses its backlog at each restart. */
-static void
-say_move(const struct consume *consume, int32_t partition, int64_t start)
-{
-	const struct options *options = consume->options;
-	int64_t saved = checkpoint_get(&consume->progress.checkpoint, partition), count = imaxabs(start - saved);
-
-	if (options->from == OPTIONS_FROM_CHECKPOINT || saved < 0 || count == 0)
-		return;
-	tool_say("%s/%d: %s moves the position in %s from %" PRId64 " to %" PRId64 " and %s %" PRId64 " record%s; %s",
-	    consume->topic, partition, options->from_given ? "--from" : "tail", options->checkpoint, saved, start,
-	    start > saved ? "skips" : "repeats", count, tool_plural(count),
-	    !options->from_given ? "consume and follow resume instead" :
-	    options->from == OPTIONS_FROM_LATEST ? "to start only the first run at the end, use follow without --from" :
-	    "to resume, leave out --from after the first run");
-}
-
-/* The caller frees the result. Returns NULL if the broker does not answer; the subscription reports that. */
-static struct lb_metadata *
-describe_topic(const struct consume *consume)
-{
-	struct lb_connection_options how = lb_connection_defaults();
-	struct lb_connection *connection = NULL;
-	struct lb_metadata *metadata = NULL;
-
-	if (lb_connection_open(&connection, consume->options->address, &how, NULL) == LB_OK)
-		lb_connection_describe(connection, (const char *[]){ consume->topic }, 1, &metadata, NULL);
-	lb_connection_free(connection);
-	return metadata;
-}
-
-/* Counts the records of the selected partitions. */
-static int64_t
-count_records(const struct consume *consume, const struct lb_metadata *metadata)
-{
-	int64_t count = 0;
-
-	for (int32_t i = 0; i < metadata->topics->partition_count; i++)
-		if (selection_has(consume->selection, i))
-			count += metadata->topics->partitions[i].high_watermark - metadata->topics->partitions[i].log_start_offset;
-	return count;
-}
-
-/* A job that has lost its file, or runs in another directory, repeats or skips the whole topic. */
-static void
-say_first_run(const struct consume *consume, int64_t count)
-{
-	const struct options *options = consume->options;
-	char *path;
-
-	if (count <= 0)
-		return;
-	path = realpath(options->checkpoint, NULL);
-	tool_say("%s is a new checkpoint, so this run %s %" PRId64 " record%s of %s; if the job has run before, restore its file",
-	    path != NULL ? path : options->checkpoint, options->since_ms >= 0 ? "starts at --since among the" :
-	    options->from_unkept == OPTIONS_FROM_LATEST ? "leaves out the" : "starts before the", count, tool_plural(count),
-	    consume->topic);
-	free(path);
-}
-
-/* Decides which partitions count as added. In a first run, they are those that the topic does not have yet. */
-static void
-survey_topic(struct consume *consume)
-{
-	const struct checkpoint *checkpoint = &consume->progress.checkpoint;
-	struct lb_metadata *metadata;
-
-	consume->first_added = INT32_MAX;
-	if (consume->options->from != OPTIONS_FROM_CHECKPOINT)
-		return;
-	if (checkpoint_has_read_all(checkpoint))
-		consume->first_added = 0;
-	if (!checkpoint_is_empty(checkpoint) || (metadata = describe_topic(consume)) == NULL)
-		return;
-	consume->first_added = metadata->topics->partition_count;
-	say_first_run(consume, count_records(consume, metadata));
-	lb_metadata_free(metadata);
-}
-
 static int64_t
 load_position(void *context, const char *topic, int32_t partition)
 {
 	struct consume *consume = context;
-	const struct checkpoint *checkpoint = &consume->progress.checkpoint;
-	int64_t next = consume->options->from == OPTIONS_FROM_CHECKPOINT ? checkpoint_get(checkpoint, partition) : -1;
+	int64_t next;
 
 	(void)topic;
 	verb_end_lookup();
 	/* A broker without TIMES must fail before a position moves, and also for an empty topic. */
-	if (!consume->selection_valid && consume->options->times && !timestamps_check_broker(&consume->timestamps, partition)) {
+	if (consume->start.loaded == 0 && consume->options->times && !timestamps_check_broker(&consume->timestamps, partition)) {
 		consume->result = consume->timestamps.result;
 		return -2;
 	}
-	if (!consume->selection_valid) {
-		survey_topic(consume);
-		consume->result = note_selection(consume);
-	} else {
-		say_spread(consume);
-	}
-	consume->selection_valid = consume->starting = consume->waiting.answered = true;
+	consume->starting = consume->waiting.answered = true;
 	consume->wear.partitions++;
-	if (next >= 0)
-		lb_subscription_expect(consume->subscription, partition, &checkpoint->positions[partition].last, NULL);
+	next = start_load(&consume->start, partition);
+	if (next < -1)
+		consume->result = TOOL_INTERNAL;
 	return next;
 }
 
-/* If --since leaves out a record that still exists, it also leaves out the removed ones, so they are no loss. */
-static bool
-has_since_left_out(const struct consume *consume, int32_t partition, int64_t start)
-{
-	struct lb_metadata *metadata = consume->options->since_ms > 0 ? describe_topic(consume) : NULL;
-	bool left_out = metadata != NULL && partition < metadata->topics->partition_count &&
-	    start > metadata->topics->partitions[partition].log_start_offset;
-
-	lb_metadata_free(metadata);
-	return left_out;
-}
-
-/* This is no error, because a person may have removed the partition's line. */
-static void
-say_added_loss(const struct consume *consume, int32_t partition, int64_t start)
-{
-	bool added = partition >= consume->first_added && checkpoint_get(&consume->progress.checkpoint, partition) < 0;
-
-	if (added && start > 0 && !has_since_left_out(consume, partition, start))
-		tool_say("%s/%d has no position in %s; skipped %" PRId64 " record%s that retention has removed", consume->topic,
-		    partition, consume->options->checkpoint, start, tool_plural(start));
-}
-
-/*
- * Keeps a partition's start, so that a follower that is killed before its first record begins there again. Ignores the
- * position after a batch, whose records may still be in the pipe.
- */
+/* Ignores the position after a batch, whose records may still be in the pipe. */
 static int
 keep_start(void *context, const char *topic, int32_t partition, int64_t next_offset)
 {
 	struct consume *consume = context;
 
 	(void)topic;
-	if (!consume->starting)
-		return 0;
-	say_move(consume, partition, next_offset);
-	say_added_loss(consume, partition, next_offset);
-	if (progress_start(&consume->progress, partition, next_offset) == 0)
+	if (!consume->starting || start_keep(&consume->start, partition, next_offset) == 0)
 		return 0;
 	consume->result = TOOL_INTERNAL;
 	return -1;
 }
 
 /* ---- the subscription ---- */
-
-static enum lb_start
-start_of(const struct consume *consume)
-{
-	const struct options *options = consume->options;
-	enum options_from from = options->from;
-
-	/* A partition that a checkpoint does not know has been added to its topic since: nothing of it has been read. */
-	if (from == OPTIONS_FROM_CHECKPOINT)
-		from = checkpoint_is_empty(&consume->progress.checkpoint) ? options->from_unkept : OPTIONS_FROM_EARLIEST;
-	switch (from) {
-	case OPTIONS_FROM_LATEST:
-		return LB_START_LATEST;
-	case OPTIONS_FROM_OFFSET:
-		return LB_START_OFFSET;
-	case OPTIONS_FROM_LAST:
-		return LB_START_BEFORE_END;
-	default:
-		return LB_START_EARLIEST;
-	}
-}
 
 /* How long the broker may hold a FETCH. A silent broker is noticed only after that, so it is a part of the timeout. */
 static int
@@ -404,8 +244,7 @@ subscription_options(struct consume *consume)
 	const struct options *options = consume->options;
 	struct lb_subscription_options how = lb_subscription_defaults();
 
-	how.start = start_of(consume);
-	how.start_offset = options->from_number;
+	start_choose(&consume->start, &how);
 	how.stop = stops[options->to];
 	how.stop_offset = options->to_offset;
 	how.on_gap = options->on_gap;
@@ -542,6 +381,7 @@ turn(struct consume *consume)
 		verb_end_lookup();
 		if (is_over(consume))
 			break;
+		start_take_fingerprints(&consume->start);
 		note_arrivals(consume);
 		if (has_stalled(consume))
 			return report_stall(consume);
@@ -589,6 +429,9 @@ judge_failure(const struct consume *consume)
 	if (failure->code == LB_GAP)
 		tool_say("to continue after the missing records, read with --on-gap earliest%s",
 		    consume->options->read_linger_ms > 0 ? "; retention must keep records for longer than --linger" : "");
+	if (failure->code == LB_GAP && consume->options->checkpoint != NULL)
+		tool_say("to skip only these, run %s %s/%d --to %" PRId64, verb_format_seek(consume->options, consume->options->checkpoint),
+		    consume->topic, failure->partition, failure->offset + failure->skipped);
 	if (failure->code == LB_LOST && lb_subscription_position(consume->subscription, failure->partition) >= 0)
 		return TOOL_TIMEOUT;
 	return result;
@@ -605,19 +448,6 @@ judge(struct consume *consume, int result)
 	return result == TOOL_DONE ? judge_stop(consume) : result;
 }
 
-/* options.c has checked the times. */
-static void
-set_times(const struct consume *consume)
-{
-	const struct options *options = consume->options;
-
-	if (options->since_ms >= 0 && !checkpoint_is_empty(&consume->progress.checkpoint))
-		tool_say("resuming from %s; --since applies only to partitions without a position there", options->checkpoint);
-	else if (options->since_ms > options->now_ms + 1000)	/* --times rounds up */
-		tool_say("--since is in the future; starting at the end of %s", consume->topic);
-	lb_subscription_set_times(consume->subscription, options->since_ms, options->until_ms, NULL);
-}
-
 static int
 run(struct consume *consume)
 {
@@ -629,7 +459,7 @@ run(struct consume *consume)
 	if (lb_subscription_open(&consume->subscription, consume->options->address, consume->topic, &how, &error) != LB_OK)
 		return verb_report_not_opened(consume->options, &error);
 	consume->timestamps.subscription = consume->subscription;
-	set_times(consume);
+	start_attach(&consume->start, consume->subscription);
 	lb_subscription_deliver_skips(consume->subscription);
 	if (consume->options->memory_bytes > 0)
 		lb_subscription_set_memory(consume->subscription, consume->options->memory_bytes, NULL);
@@ -642,6 +472,8 @@ run(struct consume *consume)
 	verb_end_lookup();
 	printer_end(&consume->printer);
 	result = judge(consume, result);
+	if (start_finish(&consume->start) != 0)
+		result = TOOL_INTERNAL;
 	lb_subscription_free(consume->subscription);
 	return progress_finish(&consume->progress) == 0 ? result : TOOL_INTERNAL;
 }
@@ -684,6 +516,8 @@ verb_consume(const struct options *options)
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
 	consume.timestamps = (struct timestamps){ .options = options, .topic = consume.topic, .output = &consume.output };
+	consume.start = (struct start){ .options = options, .topic = consume.topic, .selection = consume.selection,
+		.progress = &consume.progress };
 	result = run(&consume);
 	timestamps_reset(&consume.timestamps);
 end:

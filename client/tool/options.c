@@ -178,7 +178,7 @@ static void
 set_verb_defaults(const struct verb *verb, struct options *options)
 {
 	if (verb->bit == VERB_FOLLOW) {
-		options->from = options->from_unkept = OPTIONS_FROM_LATEST;
+		options->from = OPTIONS_FROM_LATEST;
 		options->to = OPTIONS_TO_NEVER;
 	}
 	if (verb->bit == VERB_TAIL) {
@@ -211,6 +211,19 @@ choose_control(struct options *options)
 	options->control = options->control_default ? "/run/logbroker/control.sock" : variable;
 }
 
+/* A start that counts from the end would skip the unread records at each restart, so it applies only to a new checkpoint. */
+static void
+choose_checkpoint_start(const struct verb *verb, struct options *options)
+{
+	bool is_chosen = options->from_given || verb->bit == VERB_TAIL;
+	bool counts_from_end = options->from == OPTIONS_FROM_LATEST || options->from == OPTIONS_FROM_LAST;
+
+	if (is_chosen && counts_from_end)
+		options->from_unkept = options->from;
+	if (!is_chosen || counts_from_end)
+		options->from = OPTIONS_FROM_CHECKPOINT;
+}
+
 /* What was not given, from what was. */
 static void
 complete(const struct verb *verb, struct options *options)
@@ -227,10 +240,10 @@ complete(const struct verb *verb, struct options *options)
 		options->keep_ms = KEEP_MS;
 	if (options->linger_ms < 0)
 		options->linger_ms = options->timeout_ms > LINGER_MS ? LINGER_MS : options->timeout_ms - 1;
-	if (options->checkpoint != NULL && !options->from_given && (verb->bit & VERB_RANGED) != 0)
-		options->from = OPTIONS_FROM_CHECKPOINT;
 	if ((verb->bit & VERB_READERS) == 0)
 		return;
+	if (options->checkpoint != NULL)
+		choose_checkpoint_start(verb, options);
 	if (options->output == OPTIONS_OUTPUT_JSONL)
 		options->framing = FRAMING_JSONL;
 	else if (options->framing == FRAMING_JSONL)

@@ -64,7 +64,7 @@ struct options {
 	bool exec_batch;		/* it runs for each batch, not for each record */
 	enum options_from from;
 	bool from_given;
-	enum options_from from_unkept;	/* with FROM_CHECKPOINT, when nothing is kept: EARLIEST or LATEST */
+	enum options_from from_unkept;	/* with FROM_CHECKPOINT, when nothing is kept: EARLIEST, LATEST or LAST */
 	int64_t from_number;		/* with FROM_OFFSET and FROM_LAST, not negative */
 	enum options_to to;
 	int64_t to_offset;		/* with TO_OFFSET */

@@ -70,7 +70,7 @@ services:
   consumer:
     <<: *confined
     image: logbroker
-    command: logbroker -b broker follow --checkpoint /positions/sample --since @0 --timeout off events
+    command: logbroker -b broker follow --checkpoint /positions/sample --timeout off events
     user: "9092:9092"
     volumes:
       - positions:/positions

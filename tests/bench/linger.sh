@@ -6,7 +6,7 @@
 # start_follower tool|exec|LANGUAGE LINGER_SECONDS: it writes lines to the pipe "records". Its position is in memory, so that
 # the disk's delays stay out of the comparison.
 start_follower() {
-	local command=(logbroker follow --checkpoint position --since @0 --linger "$2s" t)
+	local command=(logbroker follow --checkpoint position --linger "$2s" t)
 	case $1 in
 	tool) ;;
 	exec) command+=(--exec-batch cat) ;;

@@ -29,7 +29,7 @@ supervised_sources = %D%/supervised.h %D%/supervised.c
 suites += %D%/test_lib_memory %D%/test_read_batches %D%/test_live %D%/test_backup_age %D%/test_lib_wide
 %C%_test_lib_wide_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=lb_reader_trouble
 
-test_scripts += %D%/dev.sh %D%/completion.sh %D%/version.sh %D%/quiet.sh %D%/default_control.sh
+test_scripts += %D%/dev.sh %D%/completion.sh %D%/version.sh %D%/quiet.sh %D%/default_control.sh %D%/start_places.sh
 
 suites += %D%/test_bench_verb %D%/test_tool_unattended %D%/test_tool_expect
 test_scripts += %D%/expect.sh %D%/rotation.sh %D%/typos.sh %D%/input.sh %D%/parents.sh %D%/lowered.sh

@@ -107,52 +107,6 @@ an_added_partition_counts_as_the_job_reads_it() {
 	stop_broker
 }
 
-only_an_added_partition_reports_what_was_removed_before_its_first_read() {
-	topics='t = 1' start_broker
-	logbroker consume --checkpoint pos t
-	logbroker consume --checkpoint share t/0
-	for file in zero hour timed; do
-		logbroker consume --checkpoint $file t
-	done
-	stop_broker
-	topics='t = 3' start_broker
-	seq 50 | logbroker produce -a forced t/1
-	logbroker trim --all --apply t/1 >out
-	echo new | logbroker produce t/1
-	status_is 0 logbroker consume --checkpoint pos t
-	[ "$(<out)" = new ]
-	[[ $(<job.err) = 'logbroker: t/1 has no position in pos; skipped 50 records that retention has removed' ]]
-	for options in 'zero --since @0' 'hour --since 1h'; do
-		# shellcheck disable=SC2086 # the file has options
-		status_is 0 logbroker consume --checkpoint $options t
-		grep -q 't/1 has no position .* skipped 50 records' job.err
-	done
-	for options in pos first 'late --from latest' 'share -p 0,1' "timed --since @$(($(date +%s) + 3600))"; do
-		# shellcheck disable=SC2086 # the file has options
-		status_is 0 logbroker consume --checkpoint $options t
-		[[ $(<job.err) != *skipped* ]]
-	done
-	stop_broker
-}
-
-a_first_run_reports_the_loss_in_a_partition_that_is_added_meanwhile() {
-	topics='t = 1' start_broker
-	logbroker follow --checkpoint pos --since @0 --timeout off t >out 2>job.err &
-	local follower=$!
-	await grep -qs 'partition 0' pos
-	kill -STOP $follower
-	stop_broker
-	topics='t = 2' start_broker
-	seq 50 | logbroker produce -a forced t/1
-	logbroker trim --all --apply t/1 >trimmed
-	kill -CONT $follower
-	await grep -q 'partition 1 50' pos
-	grep -q 't/1 has no position .* skipped 50 records' job.err
-	kill $follower
-	wait $follower
-	stop_broker
-}
-
 an_ignored_key_of_jsonl_is_reported_once() {
 	start_broker
 	printf '{"key":"alice","payload":"alice=%s"}\n' 1 2 3 >keyed
@@ -201,7 +155,7 @@ the_lag_counts_only_the_selection() {
 	sed -i '/^partition 1 /d' pos
 	lags_are '0:1 2:3'
 	[ "$(cat report.err)" = 'logbroker: t/1 has records, but none of the given checkpoints selects it' ]
-	logbroker consume --checkpoint pos --from latest t/0
+	logbroker consume --checkpoint pos --from 2 t/0 >out
 	lags_are '0:0 2:3'
 	echo 0,x >pos.partitions
 	status_is 2 logbroker topics --checkpoint pos
@@ -266,8 +220,6 @@ check a_follower_saves_a_skip_without_a_record
 check the_wait_for_an_offset_is_reported_without_a_record
 check short_producers_spread
 check an_added_partition_counts_as_the_job_reads_it
-check only_an_added_partition_reports_what_was_removed_before_its_first_read
-check a_first_run_reports_the_loss_in_a_partition_that_is_added_meanwhile
 check an_ignored_key_of_jsonl_is_reported_once
 check a_list_selects_partitions
 check the_lag_counts_only_the_selection

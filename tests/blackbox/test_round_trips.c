@@ -14,7 +14,8 @@
 enum { PARTITIONS = 100, LINKS_MAX = 2 * PARTITIONS, ROUND_US = 10000, ROUND_TRIPS_MAX = 30, DATED_LINE_BYTES = 23 };
 
 static const char *const commands[] = { "consume t", "consume t --times", "consume t --since 1h --until now --times",
-	"tail t --times", "consume t --times --checkpoint pos --exec-batch cat", "topics --times" };
+	"tail t --times", "consume t --times --checkpoint pos --exec-batch cat", "topics --times",
+	"consume t --from latest --checkpoint pos" };
 
 static struct run run;
 static struct { int client, broker; } links[LINKS_MAX];

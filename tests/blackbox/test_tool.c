@@ -1630,8 +1630,8 @@ START_TEST(C04_checkpoint_of_a_follower_that_began_at_the_end)
 	fake_start(&fake, 2, true);
 	append_numbers(0, 0, 5);
 	append_numbers(1, 10, 13);
-	run_start(&run, fake.address, with_kept("follow --checkpoint %s t"), -1);
-	ck_assert(fake_wait_fetches(&fake, 2));
+	run_start(&run, fake.address, with_kept("follow --from latest --checkpoint %s t"), -1);
+	wait_kept("partition 0 5\npartition 1 3\n");
 	fake_append(&fake, 0, "new", 3);
 	ck_assert(run_wait_output(&run, 4));
 	kill(run.pid, SIGINT);
@@ -1671,7 +1671,7 @@ END_TEST
 /* Killed ahead of the first record: what came since its start is not skipped by the next one. */
 START_TEST(C04_checkpoint_of_a_follower_is_kept_from_its_start)
 {
-	static const char *const commands[] = { "follow --checkpoint %s t", "follow --from latest --checkpoint %s t" };
+	static const char *const commands[] = { "tail -f -n 0 --checkpoint %s t", "follow --from latest --checkpoint %s t" };
 
 	fake_start(&fake, 2, true);
 	append_numbers(0, 0, 5);

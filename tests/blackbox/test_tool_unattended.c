@@ -95,17 +95,13 @@ static const struct script scripts[] = {
 	    "pids=$(logbroker --control control.sock status -o json | grep -o '\"pid\": *[0-9]*' | tr -dc '0-9\\n')\n"
 	    "kill -STOP $pids; wait $!; echo exit $?; kill -CONT $pids; grep -c 'waiting up to' err",
 	    "exit 5\n0\n", NULL },
-	{ "each saved position that --from or tail moves is reported",
-	    "run() { logbroker \"$@\" --checkpoint cp t2 2>&1 >/dev/null; }\n"
-	    "run consume --from latest; seq 5 | logbroker produce t2/1; run consume --from latest; run consume\n"
-	    "run consume --from earliest; seq 3 | logbroker produce t2/0; run tail -n 2; positions",
-	    "logbroker: t2/1: --from moves the position in cp from 0 to 5 and skips 5 records; "
-	    "to start only the first run at the end, use follow without --from\n"
-	    "logbroker: t2/1: --from moves the position in cp from 5 to 0 and repeats 5 records; "
+	{ "each saved position that --from moves is reported",
+	    "run() { logbroker \"$@\" --checkpoint cp t2/1 2>&1 >/dev/null; }\n"
+	    "run consume; seq 5 | logbroker produce t2/1; run consume --from 4; run consume; run consume --from earliest",
+	    "logbroker: t2/1: --from moves the position in cp from 0 to 4 and skips 4 records; "
 	    "to resume, leave out --from after the first run\n"
-	    "logbroker: t2/0: tail moves the position in cp from 0 to 1 and skips 1 record; consume and follow resume instead\n"
-	    "logbroker: t2/1: tail moves the position in cp from 5 to 3 and repeats 2 records; consume and follow resume instead\n"
-	    "3\n5\n", NULL },
+	    "logbroker: t2/1: --from moves the position in cp from 5 to 0 and repeats 5 records; "
+	    "to resume, leave out --from after the first run\n", NULL },
 	{ "an offset for several partitions gets a notice",
 	    "seq 6 | logbroker produce t2; "
 	    "for what in '2 t2' '2 t2/0' '0 t2'; do logbroker consume --from $what 2>&1 >/dev/null; done",

@@ -495,7 +495,7 @@ a_new_checkpoint_is_reported_once() {
 	logbroker consume --checkpoint job --since 1h t >out 2>report.err
 	grep -qF "$new starts at --since among the 6 records of t;" report.err
 	rm job
-	logbroker follow --checkpoint job t/1 >out 2>report.err &
+	logbroker follow --from latest --checkpoint job t/1 >out 2>report.err &
 	await grep -qF "$new leaves out the 3 records of t;" report.err
 	kill $!
 	wait $!
@@ -506,7 +506,7 @@ a_failed_command_names_the_seek_that_skips_its_records() {
 	start_with 't = 2'
 	write 3 t/1
 	fails_with 10 't/1: the command of --exec-batch exited with status 1; offsets 0 to 2' consume --checkpoint job --exec-batch false t
-	sh -c "$(sed -n 's/.*to skip them, run //p' report.err) --apply" >out 2>seek.err
+	sh -c "$(sed -n 's/.*to skip them all, run //p' report.err) --apply" >out 2>seek.err
 	echo next | logbroker produce -a forced t/1
 	[ "$(logbroker consume --checkpoint job --exec-batch cat t)" = next ]
 	stop_broker

@@ -38,7 +38,7 @@ lb_placing_add(struct lb_subscription *subscription, int32_t partition)
 	if (reader == NULL)
 		return NULL;
 	lb_reader_init(reader, &subscription->setting, partition, subscription->reader_count == 0);
-	reader->start = subscription->placed ? LB_START_EARLIEST : subscription->options.start;
+	reader->is_added = subscription->placed;
 	subscription->readers[subscription->reader_count++] = reader;
 	lb_budget_divide(&subscription->setting.budget, subscription->reader_count);
 	subscription->setting.metadata_pause_ns =
@@ -135,6 +135,21 @@ check_ends(struct lb_cursor *cursor, const struct lb_topic_metadata *topic)
 	return false;
 }
 
+/*
+ * An added partition begins at offset 0, so that its removed records are a gap. They are no loss if the start time also leaves out
+ * a record that still exists.
+ */
+static void
+place_reader(const struct lb_subscription *subscription, struct lb_reader *reader, const struct lb_partition_metadata *log,
+    int64_t kept_offset)
+{
+	bool starts_later = reader->cursor.since_ms >= 0 && reader->cursor.since_offset > log->log_start_offset;
+
+	if (kept_offset < 0)
+		kept_offset = reader->is_added && !starts_later ? 0 : -1;
+	lb_cursor_place(&reader->cursor, log, subscription->options.start, kept_offset, clock_now_ns());
+}
+
 /* The readers that have no place yet get one. */
 static void
 place(struct lb_subscription *subscription, const struct lb_metadata *metadata, const struct lb_topic_metadata *topic)
@@ -153,8 +168,7 @@ place(struct lb_subscription *subscription, const struct lb_metadata *metadata, 
 		kept_offset = load(subscription, reader);
 		if (lb_source_gone(&subscription->source))
 			return;
-		lb_cursor_place(&reader->cursor, &topic->partitions[reader->cursor.partition], reader->start,
-		    kept_offset >= 0 ? kept_offset : -1, clock_now_ns());
+		place_reader(subscription, reader, &topic->partitions[reader->cursor.partition], kept_offset);
 		if (kept_offset < -1)
 			fail_loading(reader);
 		else if (kept_offset < 0)

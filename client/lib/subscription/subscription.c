@@ -429,9 +429,14 @@ lb_subscription_expect(struct lb_subscription *subscription, int32_t partition, 
 
 	if (subscription == NULL || last == NULL)
 		return refuse_null(__func__, error);
-	if (reader == NULL || reader->cursor.state != LB_CURSOR_UNPLACED || last->bytes > LB_FETCH_MAX_BYTES)
+	if (reader == NULL || last->bytes > LB_FETCH_MAX_BYTES)
 		return lb_error_set(error, LB_INVALID_ARGUMENT, subscription->setting.topic, partition, -1,
-		    "%s: call it inside checkpoints.load, with a result of lb_record_fingerprint", __func__);
+		    "%s: give a partition of the subscription, and a result of lb_record_fingerprint", __func__);
+	if (reader->cursor.state != LB_CURSOR_UNPLACED) {
+		if (reader->cursor.last.bytes > 0 || last->offset != reader->cursor.next_offset - 1)
+			return LB_OK;
+		reader->cursor.doubted = false;		/* or the answer to a FETCH in flight would be taken for that record */
+	}
 	reader->cursor.last = *last;
 	return LB_OK;
 }
