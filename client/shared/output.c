@@ -3,7 +3,6 @@
  */
 #include "client/shared/output.h"
 
-#include <sys/ioctl.h>
 #include <sys/stat.h>
 
 #include <errno.h>
@@ -26,7 +25,7 @@ enum {
 int
 output_open(struct output *output, int fd)
 {
-	*output = (struct output){ .fd = fd, .capacity = OUTPUT_BUFFER_BYTES };
+	*output = (struct output){ .fd = fd, .capacity = OUTPUT_BUFFER_BYTES, .limit_bytes = INT64_MAX };
 	output->buffer = malloc(output->capacity);
 	if (output->buffer != NULL)
 		return 0;
@@ -74,12 +73,14 @@ output_check_name(struct output *output)
 	return output->removed ? -1 : 0;
 }
 
-int
-output_unread_bytes(const struct output *output)
+size_t
+output_ready_bytes(const struct output *output)
 {
-	int bytes = 0;
+	int64_t allowed_bytes = output->limit_bytes - output->written_bytes;
 
-	return fcntl(output->fd, F_GETPIPE_SZ) > 0 && ioctl(output->fd, FIONREAD, &bytes) == 0 ? bytes : 0;
+	if (output->closed || output->failed || allowed_bytes <= 0)
+		return 0;
+	return allowed_bytes < (int64_t)output->used ? (size_t)allowed_bytes : output->used;
 }
 
 /* Enlarges a full pipe, so that the last record fits without waiting for the reader. Otherwise waits. False: still full. */
@@ -101,11 +102,13 @@ make_writable(const struct output *output)
 static size_t
 next_write(const struct output *output)
 {
+	size_t bytes = output_ready_bytes(output);
+
 	if (!tool_stopped())
-		return output->used;
+		return bytes;
 	if (!make_writable(output))
 		return 0;
-	return output->used < PIPE_BUF ? output->used : PIPE_BUF;
+	return bytes < PIPE_BUF ? bytes : PIPE_BUF;
 }
 
 /* Somebody has made our standard output non-blocking, and it is full. */
@@ -117,12 +120,12 @@ wait_for_reader(const struct output *output)
 	poll(awaited, 2, -1);
 }
 
-int
-output_flush(struct output *output)
+static void
+write_ready(struct output *output, bool once)
 {
 	const uint8_t *from = output->buffer;
 
-	while (output->used > 0 && !output->closed && !output->failed) {
+	while (output_ready_bytes(output) > 0) {
 		size_t bytes = next_write(output);
 		ssize_t n = bytes == 0 ? 0 : write(output->fd, from, bytes);
 
@@ -136,10 +139,27 @@ output_flush(struct output *output)
 		} else if (errno != EINTR) {
 			note_failure(output, errno);
 		}
+		if (once && !tool_stopped())
+			break;
 	}
 	if (output->fd == STDOUT_FILENO && from != output->buffer)
 		output_check_name(output);
-	output->used = 0;
+	if (output->closed || output->failed)
+		output->used = 0;
+	if (output->used > 0)
+		memmove(output->buffer, from, output->used);
+}
+
+void
+output_write_once(struct output *output)
+{
+	write_ready(output, true);
+}
+
+int
+output_flush(struct output *output)
+{
+	write_ready(output, false);
 	return output->closed || output->failed ? -1 : 0;
 }
 
@@ -148,11 +168,10 @@ output_make_room(struct output *output, size_t bytes)
 {
 	uint8_t *grown;
 
-	if (output->fd < 0)
-		bytes += output->used + output->used / 2;
-	else if (output->capacity - output->used < bytes)
+	if (output->fd >= 0 && output->capacity - output->used < bytes)
 		output_flush(output);
-	if (output->capacity < bytes) {
+	if (output->capacity - output->used < bytes) {
+		bytes += output->used + output->used / 2;
 		grown = realloc(output->buffer, bytes);
 		if (grown == NULL) {
 			note_failure(output, ENOMEM);

@@ -278,14 +278,6 @@ raise_descriptor_limit(void)
 /* ---- the loop ---- */
 
 static int
-ms_until(int64_t due_ns)
-{
-	int64_t left_ns = due_ns - clock_now_ns();
-
-	return left_ns < 0 ? 0 : (int)(left_ns / CLOCK_NS_PER_MS) + 1;
-}
-
-static int
 earlier(int a_ms, int b_ms)
 {
 	return a_ms < 0 || (b_ms >= 0 && b_ms < a_ms) ? b_ms : a_ms;
@@ -326,12 +318,10 @@ wait_for_event(struct consume *consume)
 		{ .fd = consume->output.fd },	/* its reader's end is told without being asked for */
 		{ .fd = tool_stop_fd(), .events = POLLIN },
 	};
-	int timeout_ms = wants.timeout_ms;
+	int timeout_ms = earlier(wants.timeout_ms, progress_timeout_ms(&consume->progress));
 	bool silent = is_broker_silent(consume);
 	int64_t began_ns = clock_now_ns(), waited_ns, longest_ns = CONSUME_POLL_MS * (int64_t)CLOCK_NS_PER_MS;
 
-	if (consume->progress.due_ns != INT64_MAX)
-		timeout_ms = earlier(timeout_ms, ms_until(consume->progress.due_ns));
 	if (consume->options->to == OPTIONS_TO_END || (consume->options->to == OPTIONS_TO_OFFSET && !consume->wait_said) ||
 	    !consume->waiting.answered || silent)
 		timeout_ms = earlier(timeout_ms, CONSUME_POLL_MS);
@@ -400,7 +390,8 @@ static int
 judge_stop(const struct consume *consume)
 {
 	const struct options *options = consume->options;
-	bool reached = is_over(consume) && consume->failure.code == LB_OK && !consume->output.closed;
+	bool reached = is_over(consume) && consume->failure.code == LB_OK && !consume->output.closed &&
+	    consume->progress.count == 0;
 
 	if (consume->output.abandoned) {
 		tool_say("%s: the reader of standard output has stalled; its last record may be incomplete", consume->topic);
@@ -467,15 +458,16 @@ run(struct consume *consume)
 		lb_subscription_set_linger(consume->subscription, consume->options->read_linger_ms, NULL);
 	if (!consume->options->max_bytes_given && consume->options->exec == NULL)
 		lb_subscription_grow_fetches(consume->subscription);
-	printer_begin(&consume->printer);
 	result = turn(consume);
 	verb_end_lookup();
 	printer_end(&consume->printer);
-	result = judge(consume, result);
 	if (start_finish(&consume->start) != 0)
 		result = TOOL_INTERNAL;
+	if (progress_finish(&consume->progress, is_over(consume) || result != TOOL_DONE) != 0)
+		result = TOOL_INTERNAL;
+	result = judge(consume, result);
 	lb_subscription_free(consume->subscription);
-	return progress_finish(&consume->progress) == 0 ? result : TOOL_INTERNAL;
+	return result;
 }
 
 /* --linger and --max-bytes shape batches, so a command line with them probably wants --exec-batch. */
@@ -500,13 +492,13 @@ verb_consume(const struct options *options)
 
 	if (result != TOOL_DONE)
 		return result;
+	if (output_open(&consume.output, options->exec == NULL ? STDOUT_FILENO : -1) != 0)
+		return TOOL_INTERNAL;
 	result = progress_open(&consume.progress, options->checkpoint, consume.topic, &consume.output);
 	if (result == TOOL_DONE)
 		result = select_partitions(&consume);
 	if (result == TOOL_DONE && options->exec != NULL)
 		result = prepare_command(&consume);
-	if (result == TOOL_DONE && output_open(&consume.output, options->exec == NULL ? STDOUT_FILENO : -1) != 0)
-		result = TOOL_INTERNAL;
 	if (result != TOOL_DONE)
 		goto end;
 	output_watch_name(&consume.output);

@@ -61,8 +61,8 @@ put_json(struct printer *printer, const struct lb_batch *batch, const struct lb_
 	struct output *output = printer->output;
 	bool array = printer->options->output == OPTIONS_OUTPUT_JSON;
 
-	if (array && printer->written > 0)
-		output_put(output, ",\n", 2);
+	if (array)
+		output_put_text(output, printer->written > 0 ? ",\n" : "[");
 	put_json_head(printer, batch, record->offset);
 	if (printer->options->times)
 		put_time(printer);
@@ -91,10 +91,10 @@ put_record(struct printer *printer, const struct lb_batch *batch, const struct l
 }
 
 static void
-put_bracket(struct printer *printer, const char *bracket)
+close_array(struct printer *printer)
 {
 	if (printer->options->output == OPTIONS_OUTPUT_JSON)
-		output_put(printer->output, bracket, strlen(bracket));
+		output_put_text(printer->output, printer->written > 0 ? "]\n" : "[]\n");
 }
 
 /* Puts a record with its time. Returns false after a signal or a failure, so a signal takes effect between two records. */
@@ -114,6 +114,15 @@ put_next(struct printer *printer, const struct lb_batch *batch, const struct lb_
 	return true;
 }
 
+/* Returns false after a failure, and when the output has closed. */
+static bool
+flush_records(struct printer *printer)
+{
+	if (progress_update(printer->progress, false) != 0)
+		printer->result = TOOL_INTERNAL;
+	return printer->result == TOOL_DONE && !printer->output->closed && !printer->output->failed;
+}
+
 /* Returns false if a signal or a failure ended the batch early. */
 static bool
 write_batch(struct printer *printer, const struct lb_batch *batch)
@@ -127,10 +136,10 @@ write_batch(struct printer *printer, const struct lb_batch *batch)
 			printer->result = TOOL_INTERNAL;
 			return false;
 		}
-		if (printer->output->used >= WRITE_BYTES && output_flush(printer->output) != 0)
+		if (printer->output->used >= WRITE_BYTES && !flush_records(printer))
 			return false;
 	}
-	return output_flush(printer->output) == 0;
+	return flush_records(printer);
 }
 
 /* ---- commands ---- */
@@ -203,7 +212,6 @@ static bool
 write_input(struct printer *printer, const struct lb_batch *batch, struct lb_record *record, struct lb_record *last, bool *more)
 {
 	printer->written = 0;
-	put_bracket(printer, "[");
 	do {
 		if (!put_next(printer, batch, record))
 			return false;
@@ -212,7 +220,7 @@ write_input(struct printer *printer, const struct lb_batch *batch, struct lb_rec
 		*last = *record;
 		*more = printer->left > 0 && lb_batch_next(batch, record);
 	} while (*more && printer->options->exec_batch && !is_ambiguous(printer->options, record));
-	put_bracket(printer, "]\n");
+	close_array(printer);
 	return output_flush(printer->output) == 0;
 }
 
@@ -273,14 +281,7 @@ pass_skip(struct printer *printer, const struct lb_batch *batch)
 
 	if (progress_add(printer->progress, batch->partition, &last) != 0)
 		printer->result = TOOL_INTERNAL;
-	return printer->result == TOOL_DONE && output_flush(printer->output) == 0;
-}
-
-void
-printer_begin(struct printer *printer)
-{
-	if (printer->options->exec == NULL)
-		put_bracket(printer, "[");
+	return printer->result == TOOL_DONE && flush_records(printer);
 }
 
 bool
@@ -296,6 +297,5 @@ void
 printer_end(struct printer *printer)
 {
 	if (printer->options->exec == NULL)
-		put_bracket(printer, "]\n");
-	output_flush(printer->output);
+		close_array(printer);
 }

@@ -26,13 +26,10 @@ struct printer {
 	size_t json_head_bytes;
 };
 
-/* Opens the array of -o json. Each command gets its own array instead. */
-void printer_begin(struct printer *printer);
-
 /* Returns false after a signal, after a failure that sets `result`, and when the output has closed or failed. */
 bool printer_deliver(struct printer *printer, const struct lb_batch *batch);
 
-/* Closes the array and flushes the output. */
+/* Closes the array of -o json; each command has its own instead. progress_finish writes the rest of the output. */
 void printer_end(struct printer *printer);
 
 #endif

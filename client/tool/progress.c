@@ -3,8 +3,9 @@
  */
 #include "client/tool/progress.h"
 
+#include <sys/param.h>
+
 #include <errno.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -13,7 +14,7 @@
 #include "common/clock.h"
 #include "common/durable.h"
 
-enum { SAVE_INTERVAL_NS = CLOCK_NS_PER_S, PIPE_CHECK_MS = 10 };
+enum { SAVE_INTERVAL_NS = CLOCK_NS_PER_S };
 
 struct pending_record {
 	int64_t end_bytes;	/* the output position after the record */
@@ -25,7 +26,10 @@ int
 progress_open(struct progress *progress, const char *path, const char *topic, struct output *output)
 {
 	*progress = (struct progress){ .checkpoint.fd = -1, .output = output, .due_ns = INT64_MAX };
-	return path == NULL ? TOOL_DONE : checkpoint_open(&progress->checkpoint, path, topic);
+	if (path == NULL)
+		return TOOL_DONE;
+	drain_open(&progress->drain, output);
+	return checkpoint_open(&progress->checkpoint, path, topic);
 }
 
 void
@@ -64,20 +68,21 @@ progress_add(struct progress *progress, int32_t partition, const struct lb_recor
 		progress->capacity = capacity;
 	}
 	progress->pending[progress->count++] = (struct pending_record){ end_bytes, partition, lb_record_fingerprint(record) };
+	if (progress->drain.is_pipe && end_bytes > progress->end_bytes)
+		progress->output->limit_bytes = progress->end_bytes;
+	progress->end_bytes = end_bytes;
 	if (progress->due_ns == INT64_MAX)
 		progress->due_ns = clock_now_ns() + SAVE_INTERVAL_NS;
 	return 0;
 }
 
-/* Counts the written records as read, except for those in the last unread_bytes. */
 static int
-move_positions(struct progress *progress, int unread_bytes)
+move_positions(struct progress *progress)
 {
-	int64_t read_bytes = progress->output->written_bytes - unread_bytes;
 	struct pending_record *pending = progress->pending;
 	size_t n;
 
-	for (n = 0; n < progress->count && pending[n].end_bytes <= read_bytes; n++)
+	for (n = 0; n < progress->count && pending[n].end_bytes <= progress->drain.done_bytes; n++)
 		if (checkpoint_set_after(&progress->checkpoint, pending[n].partition, &pending[n].fingerprint) != 0)
 			return -1;
 	if (n > 0) {
@@ -106,11 +111,15 @@ save_positions(struct progress *progress)
 	return checkpoint_save(&progress->checkpoint);
 }
 
-int
-progress_update(struct progress *progress, bool at_once)
+static bool
+is_holding(const struct progress *progress)
 {
-	if (progress->count > 0 && move_positions(progress, output_unread_bytes(progress->output)) != 0)
-		return -1;
+	return progress->output->limit_bytes < progress->end_bytes && progress->output->used > 0;
+}
+
+static int
+save_if_due(struct progress *progress, bool at_once)
+{
 	if (!at_once && clock_now_ns() < progress->due_ns)
 		return 0;
 	if (progress->unsaved && save_positions(progress) != 0)
@@ -121,22 +130,77 @@ progress_update(struct progress *progress, bool at_once)
 }
 
 int
-progress_finish(struct progress *progress)
+progress_update(struct progress *progress, bool at_once)
 {
-	struct pollfd reader_gone = { .fd = progress->output->fd };
-	int unread_bytes, before_bytes = 0, stalled_ms = 0;
+	struct output *output = progress->output;
 
-	while (progress->count > 0 && (unread_bytes = output_unread_bytes(progress->output)) > 0 &&
-	    poll(&reader_gone, 1, PIPE_CHECK_MS) <= 0) {
-		stalled_ms = unread_bytes == before_bytes ? stalled_ms + PIPE_CHECK_MS : 0;
-		before_bytes = unread_bytes;
-		if (stalled_ms >= OUTPUT_PATIENCE_MS) {	/* the reader may be waiting for our exit */
-			tool_say("%d bytes are still in the pipe and now count as read; --exec saves only what was processed",
-			    unread_bytes);
-			return move_positions(progress, 0) == 0 ? progress_update(progress, true) : -1;
+	do {
+		if (output_ready_bytes(output) > 0)
+			drain_write(&progress->drain, output);
+		if (progress->count > 0)
+			drain_measure(&progress->drain, output);
+		if (is_holding(progress) && progress->drain.taken_bytes >= MAX(output->limit_bytes, output->written_bytes))
+			output->limit_bytes = progress->end_bytes;
+		if (move_positions(progress) != 0 || save_if_due(progress, at_once) != 0)
+			return -1;
+	} while (output_ready_bytes(output) > 0);
+	return 0;
+}
+
+int
+progress_timeout_ms(const struct progress *progress)
+{
+	if (is_holding(progress))
+		return drain_pause_ms(&progress->drain);
+	if (progress->due_ns == INT64_MAX)
+		return -1;
+	return (int)(MAX(progress->due_ns - clock_now_ns(), 0) / CLOCK_NS_PER_MS) + 1;
+}
+
+static bool
+is_all_taken(const struct progress *progress)
+{
+	return progress->count == 0 || progress->drain.taken_bytes >= progress->end_bytes;
+}
+
+static int
+await_reader(struct progress *progress)
+{
+	struct output *output = progress->output;
+	int64_t began_ns = clock_now_ns();
+	bool said = false;
+
+	while (!is_all_taken(progress) && !output->closed && !output->failed) {
+		bool stalled = (clock_now_ns() - MAX(began_ns, progress->drain.taken_ns)) / CLOCK_NS_PER_MS >= OUTPUT_PATIENCE_MS;
+
+		if (stalled && tool_stopped())
+			break;
+		if (stalled && !said) {
+			tool_say("waiting for the reader of standard output to take the last records");
+			said = true;
 		}
+		output->closed = drain_is_abandoned(output, drain_pause_ms(&progress->drain));
 		if (progress_update(progress, false) != 0)
 			return -1;
 	}
-	return progress_update(progress, true);
+	return 0;
+}
+
+int
+progress_finish(struct progress *progress, bool ended)
+{
+	int result = progress_update(progress, false) == 0 ? await_reader(progress) : -1;
+
+	progress->output->limit_bytes = INT64_MAX;
+	output_flush(progress->output);
+	if (result != 0)
+		return -1;
+	/* A signal may have ended the reader too, in the middle of the last record. */
+	if (ended && !tool_stopped() && is_all_taken(progress))
+		progress->drain.done_bytes = progress->end_bytes;
+	if (move_positions(progress) != 0 || save_if_due(progress, true) != 0)
+		return -1;
+	if (progress->count > 0 && !tool_stopped() && !progress->output->failed)
+		tool_say("the reader of standard output has exited; the next run repeats the records that it may not have processed");
+	return 0;
 }
