@@ -58,7 +58,8 @@ test_scripts += %D%/linger.sh
 suites += %D%/test_answer_order %D%/test_lib_ahead
 %C%_test_lib_ahead_LDFLAGS = $(libclock_ldflags) -Wl,--wrap=lb_connection_round_trip_ns
 
-test_scripts += %D%/pipeline.sh
+test_scripts += %D%/pipeline.sh %D%/readers.sh
+EXTRA_DIST += %D%/readers.py
 EXTRA_DIST += %D%/compat.sh %D%/compat_libraries.py %D%/narrow.sh %D%/without_zstd.sh
 
 test_scripts += %D%/shipper.sh %D%/examples.sh %D%/packet_loss.sh %D%/container.sh
