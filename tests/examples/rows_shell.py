@@ -69,7 +69,7 @@ ROWS = [
     Row("each-record", Session(TOOL, "--exec ./job"), OneShot(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         edits=JOB_HERE, files={"job": "#!/bin/sh\nread -r record; echo $record"}, build="chmod +x job"),
-    Row("rotation", Session(TOOL, "conv=fsync"), Follower(from_now=True),
+    Row("rotation", Session(TOOL, "conv=fsync"), Follower(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         edits=JOB_HERE | SHORT_LINGER | {"/var/log/events.log": "/dev/stdout"}),
     Row("copy", Session(TOOL, "copy/0"), OneShot(copy_to="copy"),
