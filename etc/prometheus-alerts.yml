@@ -50,6 +50,15 @@ groups:
           summary: The HTTP gateway of {{ $labels.instance }} is down
           description: Only HTTP clients are affected. Run "logbroker status" and read the journal.
 
+      # A gateway is back within a second, so a scrape rarely finds it down.
+      - alert: LogbrokerGatewayFlapping
+        expr: increase(logbroker_gateway_restarts_total[15m]) > 2.9
+        labels:
+          severity: critical
+        annotations:
+          summary: The HTTP gateway of {{ $labels.instance }} dies repeatedly
+          description: Each death disconnects the HTTP clients. Read the journal.
+
       # One alert per topic, because a failing disk affects many partitions at once.
       - alert: LogbrokerPartitionClosed
         expr: sum without (partition) (logbroker_partition_failed) > 0

@@ -28,6 +28,12 @@ struct pages_cpu {
 	int64_t pid, process_ns;	/* the last sample */
 };
 
+/* The restarts that were not requested. */
+struct pages_crashes {
+	int64_t count;
+	int64_t wall_ms;	/* when the status first saw the last one */
+};
+
 struct pages_worker {
 	enum restart_state state;
 	bool failing;
@@ -41,6 +47,7 @@ struct pages_worker {
 	enum replace_state replacement;
 	int64_t takeover_ns;		/* CLOCK_MONOTONIC: since when the next process takes over in order; 0: it does not */
 	struct pages_cpu cpu;
+	struct pages_crashes crashes;
 	int64_t connections;
 	int64_t connections_ended;	/* with its processes, on no board */
 	bool old_settings;		/* it was told what is not in force any more */
@@ -72,6 +79,7 @@ struct pages_view {
 	int64_t accept_pauses;
 	int64_t readers_overtaken;	/* collected only for /status */
 	struct gateway_report gateway;
+	struct pages_crashes gateway_crashes;
 	int64_t supervisor_cpu_ns, gateway_cpu_ns;
 	struct pending pending;
 	bool config_invalid;

@@ -1,7 +1,9 @@
 /* /status.json; see pages.h. */
 #include "supervisor/status/pages.h"
 
+#include <event2/buffer.h>
 #include <stddef.h>
+#include <stdlib.h>
 
 #include "common/clock.h"
 #include "common/codec.h"
@@ -74,6 +76,13 @@ put_counters(struct page *page, const struct counter *counter, const void *base)
 	}
 }
 
+static void
+put_crashes(struct page *page, const struct pages_crashes *crashes)
+{
+	put_number(page, "crashes", crashes->count);
+	put_number_or_null(page, "last_crash_unix_seconds", crashes->wall_ms / 1000, crashes->count > 0);
+}
+
 /* ---- workers ---- */
 
 static void
@@ -140,6 +149,7 @@ put_worker(struct page *page, const struct pages_view *view, int32_t number)
 	put_counters(page, counters_work, board);
 	put_truth(page, "waiting_for_disk", worker->waiting_for_disk);
 	put_truth(page, "slow_flushes", worker->slow_flushes);
+	put_crashes(page, &worker->crashes);
 	page_put(page, "}", 1);
 }
 
@@ -200,7 +210,7 @@ put_pending(struct page *page, const struct pending *pending)
 }
 
 static void
-put_gateway(struct page *page, const struct gateway_report *gateway)
+put_gateway(struct page *page, const struct gateway_report *gateway, const struct pages_crashes *crashes)
 {
 	put_name(page, "gateway");
 	page_put_text(page, gateway->board != NULL ? "{\"listen\":[" : "null");
@@ -215,6 +225,7 @@ put_gateway(struct page *page, const struct gateway_report *gateway)
 	put_number_or_null(page, "pid", gateway->pid, gateway->pid > 0);
 	put_number(page, "restarts", gateway->restarts);
 	put_counters(page, counters_gateway, gateway->board);
+	put_crashes(page, crashes);
 	page_put(page, "}", 1);
 }
 
@@ -271,6 +282,28 @@ put_consumers(struct page *page, const struct consumers *consumers)
 	put_truth(page, "consumers_incomplete", consumers->incomplete);
 }
 
+/* The lines of /healthz, from the same view as the other members. */
+static void
+put_health(struct page *page, const struct pages_view *view)
+{
+	struct evbuffer *lines = evbuffer_new();
+	int status = lines != NULL ? pages_health(view, lines) : -1;
+	const char *separator = "";
+	char *line;
+
+	page->failed |= status < 0;
+	page_put_text(page, ",\"not_well\":[");
+	while (status == 503 && (line = evbuffer_readln(lines, NULL, EVBUFFER_EOL_LF)) != NULL) {
+		page_put_text(page, separator);
+		page_put_json(page, line);
+		separator = ",";
+		free(line);
+	}
+	page_put(page, "]", 1);
+	if (lines != NULL)
+		evbuffer_free(lines);
+}
+
 int
 pages_status_json(const struct pages_view *view, struct evbuffer *to)
 {
@@ -289,9 +322,10 @@ pages_status_json(const struct pages_view *view, struct evbuffer *to)
 	for (int32_t i = 0; i < view->topics->group_count; i++)
 		put_worker(&page, view, i);
 	page_put(&page, "]", 1);
-	put_gateway(&page, &view->gateway);
+	put_gateway(&page, &view->gateway, &view->gateway_crashes);
 	put_number(&page, "max_connections", view->max_connections);
 	put_truth(&page, "config_invalid", view->config_invalid);
+	put_health(&page, view);
 	put_backup(&page, &view->backup);
 	put_consumers(&page, view->consumers);
 	put_pending(&page, &view->pending);

@@ -131,6 +131,23 @@ sample_cpu(struct pages_cpu cpu, int64_t pid)
 	return (struct pages_cpu){ cpu.total_ns + used_ns - (pid == cpu.pid ? cpu.process_ns : 0), pid, used_ns };
 }
 
+static struct pages_crashes
+sample_crashes(struct pages_crashes crashes, int64_t count)
+{
+	return count == crashes.count ? crashes : (struct pages_crashes){ count, clock_wall_ms() };
+}
+
+static int64_t
+count_crashes(const struct child *child)
+{
+	int64_t count = 0;
+
+	for (enum restart_reason reason = 0; reason < RESTART_REASON_COUNT; reason++)
+		if (reason != RESTART_BY_REQUEST)
+			count += child_restarts(child)[reason];
+	return count;
+}
+
 static void
 collect_worker(const struct status *status, int32_t number)
 {
@@ -149,6 +166,7 @@ collect_worker(const struct status *status, int32_t number)
 		.board = &status->boards->maps[number],
 		.pid = child_pid(child),
 		.cpu = sample_cpu(status->workers[number].cpu, child_pid(child)),
+		.crashes = sample_crashes(status->workers[number].crashes, count_crashes(child)),
 		.replacement = child_replacement(child)->state,
 		.takeover_ns = child_takeover_ns(child),
 		.connections = child_connections(child),
@@ -201,6 +219,8 @@ status_collect(struct status *status, struct pages_view *view)
 		.gone = &status->gone,
 	};
 	view->accept_pauses += view->gateway.accept_pauses;
+	status->gateway_crashes = sample_crashes(status->gateway_crashes, view->gateway.restarts);
+	view->gateway_crashes = status->gateway_crashes;
 	status->gateway_cpu = sample_cpu(status->gateway_cpu, view->gateway.pid);
 	view->gateway_cpu_ns = status->gateway_cpu.total_ns;
 	view->supervisor_cpu_ns = sample_cpu((struct pages_cpu){ 0 }, view->pid).total_ns;

@@ -40,6 +40,7 @@ struct status {
 	int64_t data_free_bytes, data_total_bytes;
 	int64_t data_asked_ns;
 	struct pages_cpu gateway_cpu;
+	struct pages_crashes gateway_crashes;
 	struct backup backup;
 	struct backup_file backup_file;	/* the owner sets its data_fd */
 };

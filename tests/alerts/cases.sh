@@ -34,6 +34,9 @@ pages GatewayDown 9 'the gateway serves only briefly' logbroker_ready 1x9 logbro
 quiet GatewayDown 9 'the gateway is restarted once' logbroker_ready 1x9 logbroker_gateway_up '1 1 0 1x6'
 quiet GatewayDown 9 'the broker starts slowly' logbroker_ready '0 0 0 1x6' logbroker_gateway_up '0 0 0 1x6'
 
+pages GatewayFlapping 20 'the gateway dies three times between scrapes' logbroker_gateway_restarts_total '0x15 1 2 2 3 3'
+quiet GatewayFlapping 20 'the gateway dies twice' logbroker_gateway_restarts_total '0x15 1 2x3'
+
 pages PartitionClosed 3 'two partitions of a topic give one alert' \
     'logbroker_partition_failed{topic="t",partition="0"}' 1x3 'logbroker_partition_failed{topic="t",partition="1"}' 1x3
 quiet PartitionClosed 5 'a partition reopens' logbroker_partition_failed '0 1 0x3'

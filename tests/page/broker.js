@@ -118,6 +118,10 @@ export class Broker {
 		answer.resume();
 	}
 
+	async restartWorkers() {
+		await promisify(execFile)(`${build}/logbroker`, ["restart-worker", "--control", `${this.directory}/control`, "--all"]);
+	}
+
 	/** @param {string} topic */
 	async trim(topic) {
 		await promisify(execFile)(`${build}/logbroker`,

@@ -30,9 +30,9 @@ for (const [name, logs, history, expected] of [
 		/^full now.*attention: writes to 1 partition/],
 ]) {
 	test(name, () => {
-		const status = { ready: true, data_free_bytes: 3600e3, workers: [], partitions: logs,
+		const status = { not_well: [], ready: true, data_free_bytes: 3600e3, workers: [], partitions: logs,
 			restart_pending: [], connections: {} };
-		const snapshot = { status, logs, problems: [], history: { written_ms: 300000, samples: [], ...history } };
+		const snapshot = { status, logs, history: { written_ms: 300000, samples: [], ...history } };
 		const forecast = forecastDisk(snapshot);
 		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast, [], []).sentence}`, expected);
 	});
@@ -46,9 +46,9 @@ for (const [name, cause, total, advice, state] of [
 	["a lack of memory blames no topic for its size", "memory", 920, "Affected topic: small.", "open"],
 ]) {
 	test(name, () => {
-		const status = { ready: true, data_free_bytes: 2 ** 20, workers: [], restart_pending: [], connections: {} };
+		const status = { not_well: [], ready: true, data_free_bytes: 2 ** 20, workers: [], restart_pending: [], connections: {} };
 		const history = { written_ms: 0, data_total_bytes: total - 5 + 2 ** 20 };
-		const snapshot = { status, history, logs: [{ writes_refused: cause }], problems: [] };
+		const snapshot = { status, history, logs: [{ writes_refused: cause }] };
 		const big = { name: "big", size: 900, shown: { text: "open", tone: "good" } };
 		const topics = [{ name: "small", size: 5, shown: { tone: "bad" } }, big];
 		const users = listSpaceUsers(snapshot, topics);
@@ -59,16 +59,16 @@ for (const [name, cause, total, advice, state] of [
 }
 
 test("an error in broker.ini is a warning", () => {
-	const status = { ready: true, data_free_bytes: 2 ** 40, workers: [], restart_pending: [], connections: {},
+	const status = { not_well: [], ready: true, data_free_bytes: 2 ** 40, workers: [], restart_pending: [], connections: {},
 		config_invalid: true };
-	const snapshot = { status, history: { written_ms: 0, samples: [] }, logs: [], problems: [] };
+	const snapshot = { status, history: { written_ms: 0, samples: [] }, logs: [] };
 	assert.match(judgeHealth(snapshot, forecastDisk(snapshot), [], []).sentence, /broker.ini has an error/);
 });
 
 test("a full second disk is not blamed on data_dir", () => {
-	const status = { ready: true, data_free_bytes: 72 * 2 ** 30, workers: [], restart_pending: [], connections: {} };
+	const status = { not_well: [], ready: true, data_free_bytes: 72 * 2 ** 30, workers: [], restart_pending: [], connections: {} };
 	const history = { written_ms: 0, data_total_bytes: 100 * 2 ** 30 };
-	const snapshot = { status, history, logs: [{ writes_refused: "space" }], problems: [] };
+	const snapshot = { status, history, logs: [{ writes_refused: "space" }] };
 	const topics = [{ name: "linked", size: 5, shown: { tone: "bad" } }];
 	const forecast = forecastDisk(snapshot);
 	const health = judgeHealth(snapshot, forecast, topics, listSpaceUsers(snapshot, topics));
@@ -76,9 +76,9 @@ test("a full second disk is not blamed on data_dir", () => {
 });
 
 test("under 1 MiB free, the users of the space are named before any refusal", () => {
-	const status = { ready: true, data_free_bytes: 2 ** 20 - 1, workers: [], partitions: [],
+	const status = { not_well: [], ready: true, data_free_bytes: 2 ** 20 - 1, workers: [], partitions: [],
 		restart_pending: [], connections: {} };
-	const snapshot = { status, history: { written_ms: 0 }, logs: [], problems: [] };
+	const snapshot = { status, history: { written_ms: 0 }, logs: [] };
 	const topics = [{ name: "big", size: 900, shown: { tone: "good" } }];
 	const health = judgeHealth(snapshot, forecastDisk(snapshot), topics, listSpaceUsers(snapshot, topics));
 	assert.deepEqual([health.sentence, health.advice[0]],

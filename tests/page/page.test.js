@@ -101,6 +101,67 @@ describe("the live page", { concurrency: 6 }, () => {
 		});
 	});
 
+	it("counts each crash of the gateway or a worker, also after a planned restart", async (test) => {
+		const broker = await Broker.create(test, "events = 1\n[gateway]\nlisten = 127.0.0.1:0");
+		const readStatus = async () => (await fetch(`${broker.url}status.json`)).json();
+		await withPage(broker.url, {}, async (page) => {
+			for (const restarts of [1, 2]) {
+				process.kill((await readStatus()).gateway.pid, "SIGKILL");
+				await see(page, "#gateway tbody", `serving${restarts}`);
+				assert.match(await page.textContent("#sentence"), /^Serving, but gateway crashed at/);
+			}
+			process.kill((await readStatus()).workers[0].pid, "SIGKILL");
+			await see(page, "#workers tbody", "serving1 killed");
+			await broker.restartWorkers();
+			await see(page, "#workers tbody", /serving.*ago \(requested\)/);
+			await see(page, "#sentence", /^Serving, but worker 0 crashed at [^(]*$/);
+			await see(page, "#details", /^gateway crashed at .* \(2 crashes since the broker started\)$/);
+			await see(page, "#advice", "journalctl");
+			await takeScreenshot(page, "crashes");
+		});
+	});
+
+	it("takes the banner and the tables from one answer", async (test) => {
+		const broker = await Broker.create(test, "events = 1");
+		const edits = { "healthz": () => "ok\n", "status.json": (body) => body.replace('"serving"', '"starting"') };
+		await withPage(await startProxy(test, broker, edits), {}, async (page) => {
+			await see(page, "#workers tbody", "down (starting)");
+			assert.equal(await page.textContent("#sentence"), "Serving, but worker 0 is not serving at the moment (starting).");
+			delete edits["status.json"];
+			await broker.install("logworker", "/bin/false");
+			await see(page, "#workers tbody", "old program");
+			assert.match(await page.textContent("#sentence"), /was replaced; restart the service/);
+			process.kill((await (await fetch(`${broker.url}status.json`)).json()).workers[0].pid, "SIGKILL");
+			await see(page, "#health.bad", /worker 0 is (down|failing)/);
+		});
+	});
+
+	it("puts a loss before a forecast", async (test) => {
+		const broker = await Broker.create(test, "events = 1");
+		const edits = {
+			"status.json": (body) => body.replace('"reader_overtaken":false', '"reader_overtaken":true')
+				.replace(/"data_free_bytes":\d+/, '"data_free_bytes":1e10'),
+			"history.json": (body) => fillHistory(body).replace('"written_bytes":[0]', '"written_bytes":[1e9]'),
+		};
+		await withPage(await startProxy(test, broker, edits), {}, async (page) => {
+			assert.match(await page.textContent("#sentence"), /unread records of events\/0 were removed/);
+			await see(page, "#details", "the disk will be full in about 40 minutes");
+		});
+	});
+
+	it("shows the top of the next or previous page on a phone", async (test) => {
+		const broker = await Broker.create(test, "events = 60");
+		await withPage(broker.url, PHONE, async (page) => {
+			for (const [button, first] of [["next", 25], ["next", 50], ["previous", 25]]) {
+				await page.tap(`#partitions .${button}`);
+				await see(page, FIRST_ROW, `events/${first}`);
+				const { y, height } = await page.locator(FIRST_ROW).boundingBox();
+				assert.ok(y >= 0 && y + height <= PHONE.viewport.height, `the first row is at ${y}`);
+			}
+			await page.screenshot({ path: `${build}/screenshots/next-phone.png`, caret: "initial" });
+		});
+	});
+
 	it("refuses a page under another site's name, but works under a private name", async (test) => {
 		const broker = await Broker.create(test, "events = 1\n[gateway]\nlisten = 127.0.0.1:0");
 		const { gateway } = await (await fetch(`${broker.url}status.json`)).json();
@@ -344,7 +405,7 @@ describe("the live page", { concurrency: 6 }, () => {
 			await see(page, FIRST_ROW, "worker down");
 			await takeScreenshot(page, "dead-worker");
 			await broker.install("logworker");
-			await see(page, "#health.warning", "worker 1 was restarted");
+			await see(page, "#health.warning", "worker 1 crashed at");
 			await see(page, "#workers tr", /serving1 killed/);
 		});
 	});
@@ -431,8 +492,8 @@ describe("the live page", { concurrency: 6 }, () => {
 			await page.tap(".plot", { position: { x: 188, y: 50 } });
 			await see(page, ".reading", "2 MiB/s 8,192 records/s");
 			await takeScreenshot(page, "phone");
-			edits.healthz = () => `${markup}${"w".repeat(249)}\n${markup}\n`;
 			edits["status.json"] = (body) => body.replace(/"(version|topic|state)":"/g, (key) => key + markup)
+				.replace('"not_well":[]', `"not_well":["${markup}${"w".repeat(249)}","${markup}"]`)
 				.replace('"high_watermark":0', '"high_watermark":9223372036854775806')
 				.replace('"high_watermark":0', '"high_watermark":9223372036854775807');
 			for (const selector of ["#about", "#sentence", "#details", "#advice", "#workers", FIRST_TOPIC, FIRST_ROW])

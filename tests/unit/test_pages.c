@@ -372,7 +372,7 @@ START_TEST(the_gateway_is_shown_only_when_it_is_on)
 		{ pages_metrics, "\nlogbroker_gateway_answers_total{code=\"503\"} 9\n" },
 		{ pages_status_json, ",\"gateway\":{\"listen\":[\"unix:/x\"],\"state\":\"down\",\"pid\":null,\"restarts\":4,"
 		    "\"connections\":3,\"followers\":2,\"buffer_bytes\":2048,\"records_appended\":7,\"records_read\":8,"
-		    "\"refused\":4}," },
+		    "\"refused\":4,\"crashes\":0,\"last_crash_unix_seconds\":null}," },
 		{ render_text_without_rates, "\ngateway      down on unix:/x, 4 restarts\n"
 		    "             3 connections, 2 followers, 2.0 KiB buffered; 7 records appended, 8 read; 4 refused\n" },
 	};

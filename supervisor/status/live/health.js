@@ -3,7 +3,7 @@ import { find, setChildren, setText } from "./dom.js";
 import * as format from "./format.js";
 
 /**
- * @import {Backup, Snapshot} from "./api.js"
+ * @import {Backup, Crashes, Snapshot} from "./api.js"
  * @import {Forecast} from "./disk.js"
  * @import {SpaceUser, TopicRow} from "./rows.js"
  * @typedef {{tone: "good" | "warning" | "bad" | "lost", sentence: string, details: string[], advice?: string[]}} Health
@@ -19,6 +19,7 @@ const NAMED_TOPICS = 5;
  */
 const NEXT_STEPS = [
 	[/^worker \d+ is waiting for the disk/, 'run "journalctl -k" and check the device; a restart does not help'],
+	[/ crashed at /, 'read "journalctl -u logbroker -p err" for the cause'],
 	[/^worker /, 'the broker restarts the worker by itself; if it stays down, read "journalctl -u logbroker" for the cause'],
 	[/^partition /, 'read "journalctl -u logbroker" for the cause, and look it up under Storage in logbroker-operations(7)'],
 	[/^gateway /, 'read "journalctl -u logbroker -g gateway" for the cause'],
@@ -36,8 +37,9 @@ const NEXT_STEPS = [
  * /healthz does not list refused writes or connections.
  * @param {Snapshot} snapshot
  */
-function* listProblems({ status, problems, logs }) {
-	yield* problems.map((line) => line.replace(/^(gateway|\w+ \S+): (?=down|failing|waiting|closed|not |starting)/, "$1 is "));
+function* listProblems({ status, logs }) {
+	yield* status.not_well.map((line) =>
+		line.replace(/^(gateway|\w+ \S+): (?=down|failing|waiting|closed|not |starting)/, "$1 is "));
 	const refusing = logs.filter((log) => log.writes_refused);
 	const causes = [...new Set(refusing.map((log) => log.writes_refused))].join(", ").replace("space", "full disk");
 	if (refusing.length > 0)
@@ -65,28 +67,46 @@ function* listBackupWarnings({ overdue, age_known: isAgeKnown, age_seconds: seco
 }
 
 /**
+ * A short restart is no problem for /healthz, but the tables show it.
+ * @param {Snapshot} snapshot
+ * @param {string} name As in /healthz.
+ * @param {Crashes & {state: string}} process
+ */
+function* listRestarts({ status, history }, name, { state, crashes, last_crash_unix_seconds: crashed }) {
+	if (crashed !== null && history.unix_ms / 1000 - crashed < RECENT_S) {
+		const total = crashes > 1 ? ` (${format.number(crashes)} crashes since the broker started)` : "";
+		yield `${name} crashed at ${format.clock(crashed * 1000)}${total}`;
+	}
+	if (state !== "serving" && !status.not_well.some((line) => line.startsWith(`${name}:`)))
+		yield `${name} is not serving at the moment (${state})`;
+}
+
+/**
+ * The first warning is the headline, so a loss comes first.
  * @param {Snapshot} snapshot
  * @param {Forecast} forecast
  */
-function* listWarnings({ status, history, logs }, forecast) {
-	if (forecast.seconds < DISK_WARNING_S && !logs.some((log) => log.writes_refused === "space"))
-		yield forecast.seconds === 0 ? "the disk is full" : `the disk will be full in ${forecast.text}`;
-	if (status.workers.some((worker) => worker.slow_flushes))
-		yield "the disk is slow: producers wait for flushes of more than 1 s, and may time out";
+function* listWarnings(snapshot, forecast) {
+	const { status, logs } = snapshot;
 	const overtaken = logs.filter((log) => log.reader_overtaken).map((log) => `${log.topic}/${log.partition}`);
 	if (overtaken.length > 0) {
 		const place = overtaken.length === 1 ? overtaken[0] : format.count(overtaken.length, "partition");
 		yield `unread records of ${place} were removed: a reader was overtaken`;
 	}
+	if (forecast.seconds < DISK_WARNING_S && !logs.some((log) => log.writes_refused === "space"))
+		yield forecast.seconds === 0 ? "the disk is full" : `the disk will be full in ${forecast.text}`;
+	if (status.workers.some((worker) => worker.slow_flushes))
+		yield "the disk is slow: producers wait for flushes of more than 1 s, and may time out";
 	if (status.backup)
 		yield* listBackupWarnings(status.backup);
-	for (const { worker, state, last_restart: last, old_settings: outdated } of status.workers) {
-		if (state === "serving" && last && last.reason !== "requested" &&
-			history.unix_ms / 1000 - last.unix_seconds < RECENT_S)
-			yield `worker ${worker} was restarted at ${format.clock(last.unix_seconds * 1000)} (${last.reason})`;
-		if (outdated)
-			yield `worker ${worker} has old settings`;
-	}
+	for (const worker of status.workers)
+		yield* listRestarts(snapshot, `worker ${worker.worker}`, worker);
+	if (status.gateway)
+		yield* listRestarts(snapshot, "gateway", status.gateway);
+	for (const { worker } of status.workers.filter((each) => each.old_settings))
+		yield `worker ${worker} has old settings`;
+	if (status.workers.some((worker) => worker.old_program))
+		yield "the program on the disk was replaced; restart the service";
 	if (status.config_invalid)
 		yield "broker.ini has an error; logsupervisor -t names it";
 	if (status.restart_pending.length > 0)
@@ -123,7 +143,7 @@ export function judgeHealth(snapshot, forecast, topics, users) {
 	if (!ready)
 		return { tone: "warning", sentence: `The broker is ${stopping ? "stopping" : "starting"}.`, details: problems };
 	const hasAdvice = problems.length > 0 || users.length > 0 ||
-		/^(the disk is slow|unread records|the backup)/.test(first ?? "");
+		/^(the disk is slow|unread records|the backup)| crashed /.test(first ?? "");
 	const advice = hasAdvice ? [...listAdvice(first, topics, users)] : [];
 	if (problems.length > 0)
 		return { tone: "bad", sentence: `Needs attention: ${first}.`, details, advice };

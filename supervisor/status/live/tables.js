@@ -200,8 +200,19 @@ class PagedTable {
 				descending: column === view.column ? !view.descending : !column.isText, page: 0 });
 		});
 		find("input", section).oninput = () => this.show({ page: 0 });
-		find(".previous", section).onclick = () => this.show({ page: view.page - 1 });
-		find(".next", section).onclick = () => this.show({ page: view.page + 1 });
+		find(".previous", section).onclick = () => this.turnPage(-1);
+		find(".next", section).onclick = () => this.turnPage(1);
+	}
+
+	/**
+	 * The buttons are below the rows, and on a phone a page is several screens long.
+	 * @param {number} step
+	 */
+	turnPage(step) {
+		const { page } = this.view;
+		this.show({ page: page + step });
+		if (this.view.page !== page && this.section.getBoundingClientRect().top < 0)
+			this.section.scrollIntoView();
 	}
 
 	selectRows() {
