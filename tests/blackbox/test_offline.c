@@ -296,6 +296,37 @@ START_TEST(dump_writes_payloads_alone_for_other_programs)
 }
 END_TEST
 
+static const struct {
+	const char *removed, *arguments;
+	int code;
+	const char *out, *said;
+} starts[] = {
+	{ NULL, "--from 9 $/t-0", 0, "", "" },
+	{ NULL, "--from 10 $/t-0", 8, "", "$/t-0 has no offset 10; its records end before 9" },
+	{ FIRST, "--from 2 $/t-0", 8, "", "$/t-0 has no offset 2; the next one is 3" },
+	{ FIRST, "--from 3 -n 1 $/t-0", 0, "record 3\n", "" },
+	{ NULL, "--from 2 $/" SECOND, 8, "", "$/" SECOND " has no offset 2; the next one is 3" },
+	{ NULL, "--from 7 $/" SECOND, 8, "", "has no offset 7; its records end before 6" },
+	{ SECOND, "--from 4 $/t-0", 8, "", "has no offset 4; the next one is 6" },
+	{ SECOND, "--from 2 -n 2 $/t-0", 6, "record 2\nrecord 6\n", "$/t-0: offsets 3 to 5 are missing" },
+};
+
+START_TEST(dump_gives_no_other_records_than_those_asked_for)
+{
+	char command[PATH_BYTES];
+
+	make_log(true);
+	if (starts[_i].removed != NULL)
+		ck_assert_int_eq(unlink(path_of(starts[_i].removed)), 0);
+	snprintf(command, sizeof(command), "dump --framing lines %s", starts[_i].arguments);
+	tool(command);
+	expect_code(starts[_i].code);
+	ck_assert_str_eq(run.out, starts[_i].out);
+	expect_in(run.err, starts[_i].said);
+	finish();
+}
+END_TEST
+
 START_TEST(dump_escapes_what_is_no_text)
 {
 	static const uint8_t bytes[] = "a\"\\\n\x01\x7F\xC3\xA4\xC2\x85\xFF";
@@ -907,6 +938,7 @@ main(void)
 	tcase_add_test(tests, verify_of_a_damaged_log);
 	tcase_add_test(tests, dump_shows_records_and_what_is_none);
 	tcase_add_test(tests, dump_writes_payloads_alone_for_other_programs);
+	tcase_add_loop_test(tests, dump_gives_no_other_records_than_those_asked_for, 0, sizeof(starts) / sizeof(starts[0]));
 	tcase_add_test(tests, dump_escapes_what_is_no_text);
 	tcase_add_test(tests, names_with_control_characters_are_escaped);
 	tcase_add_loop_test(tests, exit_2_what_cannot_be_used_is_told, 0, USAGES);

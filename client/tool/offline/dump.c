@@ -2,6 +2,8 @@
  * `logbroker dump`: the records of segment files one by one, good ones and what stands between them; or their payloads
  * alone, for another program. Changes nothing; a broker may be at work.
  */
+#include <sys/param.h>
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -334,8 +336,11 @@ show_file(struct dump *dump, struct file *file)
 
 /* ---- segments and logs ---- */
 
-/* One that has gone since it was listed is retention's. */
-static void
+/*
+ * Returns the offset after its last record, or -1 if that is unknown. A segment that has gone since it was listed is retention's,
+ * and counts as empty.
+ */
+static int64_t
 dump_segment(struct dump *dump, const struct offline_log *log, enum record_format format, int64_t base, int64_t next,
     bool listed)
 {
@@ -347,13 +352,14 @@ dump_segment(struct dump *dump, const struct offline_log *log, enum record_forma
 	file.fd = segment_open_file(log->dir_fd, base, O_RDONLY);
 	if (file.fd == -1) {
 		if (errno == ENOENT)
-			return;
+			return base;
 		tool_say("%s: cannot be opened: %s", file.path, tool_explain(errno));
 		fail(dump, TOOL_INTERNAL);
-		return;
+		return -1;
 	}
 	show_file(dump, &file);
 	close(file.fd);
+	return file.offset;
 }
 
 static void
@@ -371,9 +377,50 @@ report_journaled(struct dump *dump, const struct offline_log *log)
 }
 
 static void
+refuse_from(struct dump *dump, const struct offline *offline, const struct offline_log *log, const char *nearest, int64_t offset)
+{
+	tool_say("%s has no offset %" PRId64 "; %s %" PRId64, offline->base == -1 ? log->path : offline->path,
+	    dump->options->from_number, nearest, offset);
+	fail(dump, TOOL_RANGE);
+}
+
+/* Shows the log's segments, or the one that the path names. The output must begin at --from. */
+static void
+dump_segments(struct dump *dump, const struct offline *offline, const struct offline_log *log, const struct survey *survey,
+    enum record_format format)
+{
+	const struct manifest *manifest = &survey->manifest;
+	int64_t from = dump->options->from == OPTIONS_FROM_OFFSET ? dump->options->from_number : -1;
+	int64_t reached = 0;	/* the end of the last segment; -1: unknown */
+	bool was_there = false;	/* that segment had records, so retention has removed no later one */
+
+	for (size_t i = 0; i < survey->listing.count && !is_over(dump); i++) {
+		int64_t base = survey->listing.segments[i].base;
+		size_t at = manifest_seek(manifest, base);
+		bool listed = base >= manifest->log_start && manifest_base_at(manifest, at) == base;
+		int64_t end = listed && at < manifest->count ? manifest->sealed[at].end : -1;
+
+		if (offline->base == -1 ? !listed : offline->base != base)
+			continue;
+		if (reached != -1 && reached <= from && from < base) {
+			refuse_from(dump, offline, log, "the next one is", base);
+			return;
+		}
+		if (was_there && reached < manifest->sealed[at - 1].end) {
+			tool_say("%s: offsets %" PRId64 " to %" PRId64 " are missing; run logbroker verify", log->path, reached,
+			    manifest->sealed[at - 1].end - 1);
+			fail(dump, TOOL_CORRUPTION);
+		}
+		reached = end != -1 && end <= from ? end : dump_segment(dump, log, format, base, end, listed);
+		was_there = reached > MAX(base, from);
+	}
+	if (!is_over(dump) && reached != -1 && reached < from)
+		refuse_from(dump, offline, log, "its records end before", reached);
+}
+
+static void
 dump_log(struct dump *dump, const struct offline *offline, const struct offline_log *log)
 {
-	int64_t from = dump->options->from == OPTIONS_FROM_OFFSET ? dump->options->from_number : 0;
 	struct examine e = examination_of(log, dump->options->format);
 	struct survey survey;
 
@@ -382,16 +429,7 @@ dump_log(struct dump *dump, const struct offline *offline, const struct offline_
 		fail(dump, TOOL_INTERNAL);
 		return;
 	}
-	for (size_t i = 0; i < survey.listing.count && !is_over(dump); i++) {
-		const struct manifest *manifest = &survey.manifest;
-		int64_t base = survey.listing.segments[i].base;
-		size_t at = manifest_seek(manifest, base);
-		bool listed = base >= manifest->log_start && manifest_base_at(manifest, at) == base;
-		int64_t end = listed && at < manifest->count ? manifest->sealed[at].end : -1;
-
-		if ((offline->base == -1 ? listed : offline->base == base) && (end == -1 || end > from))
-			dump_segment(dump, log, e.record_format, base, end, listed);
-	}
+	dump_segments(dump, offline, log, &survey, e.record_format);
 	if (!is_over(dump) && (offline->base == -1 || offline->base == survey.manifest.active_base))
 		report_journaled(dump, log);
 	survey_free(&survey);
