@@ -3,6 +3,15 @@
 
 #include "client/shared/tool.h"
 
+static const char since_ahead[] = "--since is in the future; 10m means ten minutes ago, and 14:05 means today";
+
+/* Allows for a clock that is a little behind the broker's. */
+static bool
+is_since_ahead(const struct options *options)
+{
+	return options->since_ms > options->now_ms + 1000;
+}
+
 static const char *
 find_expect_contradiction(const struct options *options)
 {
@@ -53,8 +62,8 @@ find_seek_contradiction(const struct options *options)
 		return "seek needs --checkpoint PATH: a consumer's directory, a follower's file or a checkpoint";
 	if ((options->seek_to != NULL) + (options->since_ms >= 0) + (options->seek_at_most != NULL) != 1)
 		return "seek needs exactly one of --to, --since and --at-most";
-	if (options->since_ms > options->now_ms + 1000)		/* --times rounds up */
-		return "--since is in the future; 10m means ten minutes ago, and 14:05 means today";
+	if (is_since_ahead(options))
+		return since_ahead;
 	return NULL;
 }
 
@@ -112,6 +121,9 @@ find_contradiction(const struct verb *verb, const struct options *options)
 		return "--since and --from cannot be combined; choose one";
 	if (options->until_ms >= 0 && options->until_ms < options->since_ms)
 		return "--until is before --since; 10m means ten minutes ago, and 14:05 means today";
+	/* Such a reader would start at the present end, and so get records from before that time. */
+	if (reader && is_since_ahead(options) && (options->checkpoint != NULL || options->to != OPTIONS_TO_END))
+		return since_ahead;
 	if (options->from == OPTIONS_FROM_CHECKPOINT && options->checkpoint == NULL)
 		return "--from checkpoint needs --checkpoint FILE";
 	return NULL;
