@@ -12,6 +12,7 @@ struct body {
 	struct buffer buffer;
 	int form;
 	int64_t record_count;		/* from body_visit or body_check */
+	bool has_routes;		/* likewise: a record of jsonl names its key or partition */
 	struct json_cursor cursor;	/* at the first record that is not stored yet; other forms use only `at` */
 };
 

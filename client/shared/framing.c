@@ -15,7 +15,6 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "client/shared/json.h"
 #include "common/bytes.h"
 #include "common/signature.h"
 
@@ -51,6 +50,7 @@ struct framing_reader {
 	char problem[256];
 };
 
+static const char cut_line[] = "the terminal has probably cut a line at 4095 bytes (use a file or a pipe for longer lines)";
 static const uint8_t newline = '\n', nul = '\0';
 
 const char *const framing_names[] = { "lines", "nul", "len32", "jsonl", "none", NULL };
@@ -185,7 +185,7 @@ check_terminal(struct framing_reader *reader, size_t bytes)
 	struct termios modes;
 
 	if (line_bytes == FRAMING_TERMINAL_BYTES && tcgetattr(reader->fd, &modes) == 0 && (modes.c_lflag & ICANON) != 0)
-		reader->advice = "the terminal has probably cut a line at 4095 bytes (use a file or a pipe for longer lines)";
+		reader->advice = cut_line;
 }
 
 /* One read; FRAMING_RECORD stands for "more bytes are there". */
@@ -234,7 +234,9 @@ hand_out(struct framing_reader *reader, struct framing_record *record, size_t ah
 	record->size = size;
 	record->position = reader->position;
 	record->unterminated = false;
+	record->route = (struct json_route){ .partition = -1 };
 	record->warning = reader->advice;
+	record->is_cut = reader->advice == cut_line;
 	reader->advice = NULL;
 	reader->any_record = true;
 	advance(reader, whole);
@@ -292,8 +294,9 @@ decode_json(struct framing_reader *reader, struct framing_record *record, size_t
 {
 	uint8_t *text = reader->buffer + reader->start;
 	char found[JSON_FOUND_BYTES];
+	struct json_route route;
 	size_t at;
-	const char *problem = json_read_record(text, size, &record->payload, &record->size, &record->has_key_member, &at);
+	const char *problem = json_read_record(text, size, &record->payload, &record->size, &route, &at);
 
 	if (problem != NULL)
 		return bad(reader, "%s, at byte %lld%s", problem, (long long)(reader->position + (int64_t)at),
@@ -301,7 +304,9 @@ decode_json(struct framing_reader *reader, struct framing_record *record, size_t
 		    strcmp(problem, "a value is missing") == 0 ? json_show_found(text + at, size - at, found) : "");
 	if (record->size > reader->max_bytes)
 		return too_large(reader);
-	return hand_out(reader, record, (size_t)(record->payload - text), record->size, size);
+	hand_out(reader, record, (size_t)(record->payload - text), record->size, size);
+	record->route = route;
+	return FRAMING_RECORD;
 }
 
 /* Reads more of an incomplete piece. FRAMING_RECORD stands for "split again". */

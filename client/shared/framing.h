@@ -18,6 +18,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "client/shared/json.h"
+
 enum framing {
 	FRAMING_LINES,
 	FRAMING_NUL,
@@ -42,7 +44,8 @@ struct framing_record {
 	size_t size;
 	int64_t position;	/* of its first byte, the framing included, in the input */
 	bool unterminated;	/* lines, nul: the input's last piece, without its delimiter */
-	bool has_key_member;	/* set only with jsonl: the object has a "key", which is not part of the record */
+	bool is_cut;		/* the warning is about a terminal */
+	struct json_route route;	/* only jsonl has one */
 	const char *warning;	/* NULL, unless the input begins like compressed data or UTF-16, or a terminal has cut a line */
 };
 

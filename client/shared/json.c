@@ -22,7 +22,7 @@ static const char no_string[] = "the payload has another type: a string is missi
 struct json {
 	uint8_t *begin, *next, *end;
 	const char *problem;	/* NULL: none so far */
-	bool has_key;
+	struct json_route route;
 };
 
 struct string {
@@ -320,15 +320,45 @@ take_base64(struct json *json, struct string *string)
 }
 
 static bool
+take_key(struct json *json)
+{
+	struct string key = { json->next, 0 };
+	bool is_string = *json->next == '"';
+
+	if (!(is_string ? take_string(json, &key) : skip_value(json, 1)))
+		return false;
+	json->route.key = key.bytes;
+	json->route.key_bytes = is_string ? key.size : (size_t)(json->next - key.bytes);
+	return true;
+}
+
+static bool
+take_partition(struct json *json)
+{
+	const uint8_t *digit = json->next;
+	int64_t number = 0;
+
+	if (!skip_value(json, 1))
+		return false;
+	for (; digit < json->next && number < INT32_MAX; digit++)
+		number = *digit >= '0' && *digit <= '9' ? number * 10 + (*digit - '0') : INT32_MAX;
+	json->route.partition = number < INT32_MAX ? (int32_t)number : INT32_MAX;
+	return true;
+}
+
+static bool
 take_member(struct json *json, struct string *payload)
 {
 	struct string name;
-	bool plain, encoded;
+	bool has_value, plain, encoded;
 
 	if (!take_string(json, &name) || !take(json, ':', "a colon is missing"))
 		return false;
-	if (is(&name, "key") && peek(json) != 'n')
-		json->has_key = true;
+	has_value = peek(json) != 'n' && json->next < json->end;
+	if (has_value && is(&name, "key"))
+		return take_key(json);
+	if (has_value && is(&name, "partition"))
+		return take_partition(json);
 	plain = is(&name, "payload");
 	encoded = is(&name, "payload_base64");
 	if (!plain && !encoded)
@@ -364,9 +394,9 @@ take_record(struct json *json, struct string *payload)
 }
 
 const char *
-json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *payload_bytes, bool *has_key, size_t *at)
+json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *payload_bytes, struct json_route *route, size_t *at)
 {
-	struct json json = { .begin = line, .next = line, .end = line + bytes };
+	struct json json = { .begin = line, .next = line, .end = line + bytes, .route.partition = -1 };
 	struct string found = { NULL, 0 };
 
 	json.next = line + text_utf8_bytes(line, bytes);
@@ -379,7 +409,7 @@ json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *p
 	*at = (size_t)(json.next - line);
 	*payload = found.bytes;
 	*payload_bytes = found.size;
-	*has_key = json.has_key;
+	*route = json.route;
 	return json.problem;
 }
 

@@ -1,6 +1,6 @@
 /*
  * A record as a line of JSON, the way `consume --framing jsonl` and `dump -o jsonl --payload` write it: an object that has
- * "payload", a string, or "payload_base64". What else is in it must be JSON and is not looked at.
+ * "payload", a string, or "payload_base64", and may have "key" and "partition". Other members must be JSON, and are ignored.
  * The splitter finds such objects in a stream, where they may span lines and be elements of arrays.
  */
 #ifndef CLIENT_JSON_H
@@ -10,12 +10,19 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The members that choose a record's partition. A null counts as absent. */
+struct json_route {
+	const uint8_t *key;	/* NULL: absent. Points into the line. A value other than a string is its JSON text */
+	size_t key_bytes;
+	int32_t partition;	/* -1: absent; INT32_MAX: not a partition's number */
+};
+
 /*
  * Takes the payload out of a line, where it is decoded: *payload points into the line, whose bytes are no JSON any more.
  * Returns NULL, or what is wrong and, in *at, with which byte of the line.
- * Sets *has_key if the object has a member "key" that is not null.
  */
-const char *json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *payload_bytes, bool *has_key, size_t *at);
+const char *json_read_record(uint8_t *line, size_t bytes, const uint8_t **payload, size_t *payload_bytes, struct json_route *route,
+    size_t *at);
 
 /* Does this result of json_read_record mean that the input is not made of records, as with ordinary JSON Lines? */
 bool json_is_foreign(const char *problem);

@@ -35,7 +35,9 @@ struct produce {
 	bool count_watched;		/* keys choose the partitions, and no change of their number has been reported */
 	size_t unseen_bytes;		/* bytes passed to the library since the connection was last polled */
 	int64_t record_number;		/* number of the last record read; counts from 1 across all inputs */
-	bool key_member_said;		/* an ignored "key" of jsonl has been reported */
+	bool has_key_members;		/* a "key" of jsonl has chosen a partition */
+	bool drains;			/* the current input is read on after a signal */
+	int64_t drain_end_ns;		/* for how long; 0 until the signal is noticed */
 	bool input_bad;			/* bad input has been reported */
 	bool ended;			/* all input has been read */
 	int64_t accepted, acknowledged, refused, unknown, not_sent;

@@ -26,14 +26,31 @@ enum {
 	PRODUCE_RETRY_MS = 100,				/* between two attempts to reach the broker at the start */
 	PRODUCE_ABSENT_MS = 2000,			/* covers an ordinary restart */
 	PRODUCE_OPEN_MS = 5000,				/* the most that lb_topic_open waits */
+	PRODUCE_DRAIN_MS = 5000,			/* after a signal, for the program that writes to a pipe to end */
 	PRODUCE_MEMORY_BYTES = 16 * 1024 * 1024,	/* of records that wait or are under way */
 };
 
+/*
+ * Returns how much longer the input may be read, or -1 before a signal. A signal usually stops the whole pipeline, and the last
+ * lines of the writing program are still to come.
+ */
+static int
+find_reading_ms(struct produce *produce)
+{
+	if (!tool_stopped())
+		return -1;
+	if (!produce->drains)
+		return 0;
+	if (produce->drain_end_ns == 0)
+		produce->drain_end_ns = clock_now_ns() + PRODUCE_DRAIN_MS * (int64_t)CLOCK_NS_PER_MS;
+	return (int)howmany(MAX(produce->drain_end_ns - clock_now_ns(), 0), CLOCK_NS_PER_MS);
+}
+
 /* Is there any sense in reading on? */
 static bool
-going(const struct produce *produce)
+going(struct produce *produce)
 {
-	return produce->failure.code == LB_OK && !produce->input_bad && !tool_stopped();
+	return produce->failure.code == LB_OK && !produce->input_bad && find_reading_ms(produce) != 0;
 }
 
 /* ---- the connection's turns ---- */
@@ -65,9 +82,9 @@ process(struct produce *produce)
 	say_partition_count(produce);
 }
 
-/* Waits for one of the two descriptors (-1: none), or for something to process, and processes it. */
+/* Waits for one of the two descriptors (-1: none), or for something to process, and processes it. A limit of -1 is none. */
 static void
-wait_for_event(struct produce *produce, int input_fd, int stop_fd)
+wait_for_event(struct produce *produce, int input_fd, int stop_fd, int limit_ms)
 {
 	struct lb_wants wants = produce->producer != NULL ? lb_source_wants(lb_producer_source(produce->producer)) :
 	    (struct lb_wants){ .fd = -1, .timeout_ms = -1 };
@@ -77,8 +94,17 @@ wait_for_event(struct produce *produce, int input_fd, int stop_fd)
 		{ .fd = wants.fd, .events = wants.events },
 	};
 
-	poll(fds, 3, wants.timeout_ms);
+	poll(fds, 3, limit_ms < 0 || (wants.timeout_ms >= 0 && wants.timeout_ms < limit_ms) ? wants.timeout_ms : limit_ms);
 	process(produce);
+}
+
+/* The same, but the wait also ends when the reading must end. */
+static void
+wait_while_reading(struct produce *produce, int input_fd)
+{
+	int limit_ms = find_reading_ms(produce);
+
+	wait_for_event(produce, input_fd, limit_ms < 0 ? tool_stop_fd() : -1, limit_ms);
 }
 
 /* ---- records ---- */
@@ -117,13 +143,13 @@ hand_over(struct produce *produce, const struct framing_record *record, const ui
     struct lb_error *error)
 {
 	struct underway_record *place = underway_take(produce->underway, produce->record_number, record->size);
+	int32_t partition = produce->fixed_partition >= 0 ? produce->fixed_partition : record->route.partition;
 	enum lb_code code;
 
 	if (place == NULL)
 		return LB_WOULD_BLOCK;
-	if (produce->fixed_partition >= 0)
-		code = lb_topic_send_to(produce->topic, produce->fixed_partition, record->payload, record->size,
-		    account_take_receipt, place, error);
+	if (partition >= 0)
+		code = lb_topic_send_to(produce->topic, partition, record->payload, record->size, account_take_receipt, place, error);
 	else
 		code = lb_topic_send(produce->topic, key, key_bytes, record->payload, record->size, account_take_receipt, place, error);
 	if (code != LB_OK)
@@ -139,7 +165,7 @@ wait_for_link(struct produce *produce)
 		return true;
 	lb_producer_flush(produce->producer, 0, NULL);
 	while (going(produce) && lb_producer_is_ahead(produce->producer))
-		wait_for_event(produce, -1, tool_stop_fd());
+		wait_while_reading(produce, -1);
 	return going(produce);
 }
 
@@ -154,7 +180,7 @@ send_record(struct produce *produce, const char *input, const struct framing_rec
 	if (!wait_for_link(produce))
 		return;
 	while ((code = hand_over(produce, record, key, key_bytes, &error)) == LB_WOULD_BLOCK) {
-		wait_for_event(produce, -1, tool_stop_fd());
+		wait_while_reading(produce, -1);
 		if (!going(produce))
 			return;
 	}
@@ -177,17 +203,42 @@ hold_record(struct produce *produce, const char *input, const struct framing_rec
 }
 
 static void
+say_bad_partition(struct produce *produce, const char *input)
+{
+	char problem[256];
+
+	snprintf(problem, sizeof(problem), "the member \"partition\" of record %" PRId64 " is not one from 0 to %d; "
+	    "change it, as with jq -c '.partition %%= %d', or choose one with -p", produce->record_number,
+	    produce->partition_count - 1, produce->partition_count);
+	reject_record(produce, input, problem, produce->options->skip_bad_records);
+}
+
+/* The members of a jsonl record choose its partition, unless an option does or the topic has only one. */
+static void
+settle_route(struct produce *produce, struct json_route *route)
+{
+	if (produce->fixed_partition >= 0 || produce->options->key_delimiter != NULL || produce->partition_count == 1)
+		*route = (struct json_route){ .partition = -1 };
+	if (route->key != NULL && route->partition < 0 && !produce->has_key_members)
+		produce->has_key_members = produce->count_watched = true;
+}
+
+static void
 take_record(struct produce *produce, const char *input, struct framing_record *record)
 {
 	const char *delimiter = produce->options->key_delimiter;
-	const uint8_t *key = NULL;
-	size_t key_bytes = 0;
-	bool has_key = delimiter == NULL ||
-	    framing_cut_key(produce->options->framing, record, delimiter, strlen(delimiter), &key, &key_bytes);
+	const uint8_t *key;
+	size_t key_bytes;
+	bool has_key;
 
-	produce->record_number++;
+	settle_route(produce, &record->route);
+	key = record->route.key;
+	key_bytes = record->route.key_bytes;
+	has_key = delimiter == NULL || framing_cut_key(produce->options->framing, record, delimiter, strlen(delimiter), &key, &key_bytes);
 	if (!has_key || record->size == 0)
 		say_bad_record(produce, input, record, has_key);
+	else if (record->route.partition >= produce->partition_count)
+		say_bad_partition(produce, input);
 	else
 		produce->take(produce, input, record, key, key_bytes);
 }
@@ -229,24 +280,32 @@ skip_blanks(const struct framing_record *line, size_t at)
 	return at;
 }
 
-/* Warns if the line has only opening brackets from `at` on, where it is not blank. Indented JSON begins like that. */
+/* Refuses an input that is probably not made of lines, unless --framing says that it is. */
 static void
-check_first_line(const char *input, const struct framing_record *line, size_t at)
+doubt_input(struct produce *produce, const char *input, const char *doubt)
+{
+	if (produce->options->framed)
+		return;
+	tool_say("%s: %s; to send its lines unchanged, give --framing lines", input, doubt);
+	produce->input_bad = true;
+}
+
+/* Indented JSON begins with a line that has only opening brackets. The line is not blank at `at`. */
+static void
+check_first_line(struct produce *produce, const char *input, const struct framing_record *line, size_t at)
 {
 	for (size_t i = at; i < line->size; i = skip_blanks(line, i + 1))
 		if (line->payload[i] != '[' && line->payload[i] != '{')
 			return;
 	if (line->payload[at] == '[')
-		tool_say("%s: each line of this JSON array becomes a record (split it with jq -c '.[]'); sending it unchanged",
-		    input);
+		doubt_input(produce, input, "this JSON array spans lines (split it with jq -c '.[]')");
 	else
-		tool_say("%s: each line of this JSON object becomes a record (join the lines with jq -c ., or use --framing none); "
-		    "sending it unchanged", input);
+		doubt_input(produce, input, "this JSON object spans lines (join them with jq -c ., or use --framing none)");
 }
 
-/* Warns once of each: a consumer that parses JSON would stop at a byte order mark, a blank line or a bracket, at every start. */
+/* Warns once of each: a consumer that parses JSON would stop at a byte order mark or a blank line, at every start. */
 static void
-check_line(const char *input, const struct framing_record *line, struct lines_seen *seen)
+check_line(struct produce *produce, const char *input, const struct framing_record *line, struct lines_seen *seen)
 {
 	size_t at = signature_bom_bytes(line->payload, line->size);
 	bool had_blank_json = seen->blank && seen->first == '{';
@@ -260,23 +319,10 @@ check_line(const char *input, const struct framing_record *line, struct lines_se
 		seen->blank = true;
 	} else if (seen->first == 0) {
 		seen->first = line->payload[at];
-		check_first_line(input, line, at);
+		check_first_line(produce, input, line, at);
 	}
-	if (seen->blank && seen->first == '{' && !had_blank_json)
+	if (seen->blank && seen->first == '{' && !had_blank_json && !produce->input_bad)
 		tool_say("%s: a blank line is not JSON (remove such lines with grep '[^[:space:]]'); sending it unchanged", input);
-}
-
-/* Warns once, unless an option chooses the partition. */
-static void
-say_key_member(struct produce *produce, const char *input)
-{
-	const struct options *options = produce->options;
-	bool placed = options->partition >= 0 || options->key != NULL || options->key_delimiter != NULL;
-
-	if (!placed && !produce->key_member_said)
-		tool_say("%s: the member \"key\" is ignored, so records with one key can lose their order; "
-		    "use -k KEY, or begin each payload with its key and use --key-delim", input);
-	produce->key_member_said = true;
 }
 
 /* A blank line that contains the delimiter, such as a tab, has an empty key. */
@@ -291,14 +337,45 @@ is_empty_without_key(const struct options *options, const struct framing_record 
 	    memmem(line->payload, line->size, delimiter, strlen(delimiter)) == NULL;
 }
 
-/* The line keeps its number, so that later messages count lines as an editor does. */
 static void
-skip_empty_line(struct produce *produce, const char *input, struct lines_seen *seen)
+skip_empty_line(const char *input, struct lines_seen *seen)
 {
 	if (!seen->skipped)
 		tool_say("%s: skipping empty lines, because they have no key", input);
 	seen->skipped = true;
-	produce->record_number++;
+}
+
+/* Sends the record, unless it must be skipped or ends the reading. */
+static void
+examine_record(struct produce *produce, const char *input, struct framing_record *record, struct lines_seen *seen)
+{
+	enum framing framing = produce->options->framing;
+
+	produce->record_number++;	/* also for an empty line, so that messages count lines as an editor does */
+	if (is_empty_without_key(produce->options, record)) {
+		skip_empty_line(input, seen);
+		return;
+	}
+	/* The signal may have killed the writing program inside this record. */
+	if (tool_stopped() && (record->unterminated || framing == FRAMING_NONE)) {
+		produce->drains = false;
+		return;
+	}
+	if (record->is_cut) {
+		reject_record(produce, input, record->warning, produce->options->skip_bad_records);
+		return;
+	}
+	if (record->warning != NULL && framing == FRAMING_LINES)
+		doubt_input(produce, input, record->warning);
+	else if (record->warning != NULL)
+		tool_say("%s: %s; sending it unchanged", input, record->warning);
+	if (framing == FRAMING_LINES && !produce->input_bad)
+		check_line(produce, input, record, seen);
+	if (produce->input_bad)
+		return;
+	if (record->unterminated)
+		note_unterminated(produce, input);
+	take_record(produce, input, record);
 }
 
 static void
@@ -311,31 +388,28 @@ send_records(struct produce *produce, const char *input, int fd, struct framing_
 
 		switch (framing_next(reader, &record)) {
 		case FRAMING_RECORD:
-			if (is_empty_without_key(produce->options, &record)) {
-				skip_empty_line(produce, input, &seen);
-				break;
-			}
-			if (record.warning != NULL)
-				tool_say("%s: %s; sending it unchanged", input, record.warning);
-			if (produce->options->framing == FRAMING_LINES)
-				check_line(input, &record, &seen);
-			if (produce->options->framing == FRAMING_JSONL && record.has_key_member)
-				say_key_member(produce, input);
-			if (record.unterminated)
-				note_unterminated(produce, input);
-			take_record(produce, input, &record);
+			examine_record(produce, input, &record, &seen);
 			break;
 		case FRAMING_PAUSE:
 			output_flush(&produce->offsets);
-			wait_for_event(produce, fd, tool_stop_fd());
+			wait_while_reading(produce, fd);
 			break;
 		case FRAMING_END:
+			produce->ended = true;
 			return;
 		case FRAMING_BAD:
 			take_bad_input(produce, input, reader);
 		}
 	}
 	produce->record_number += framing_drop_rest(reader);
+}
+
+static bool
+is_pipe(int fd)
+{
+	struct stat status;
+
+	return fstat(fd, &status) == 0 && (S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode));
 }
 
 static void
@@ -350,7 +424,9 @@ send_input(struct produce *produce, const char *input, int fd)
 	}
 	if (produce->options->skip_bad_records)
 		framing_allow_skips(reader);
+	produce->drains = produce->expect == NULL && is_pipe(fd);
 	send_records(produce, input, fd, reader);
+	produce->drains = false;
 	framing_close(reader);
 }
 
@@ -382,9 +458,11 @@ send_inputs(struct produce *produce)
 
 	if (options->operand_count == 1)
 		send_file(produce, "-");
-	for (int32_t i = 1; i < options->operand_count && going(produce); i++)
-		send_file(produce, options->operands[i]);
-	produce->ended = going(produce);
+	for (int32_t i = 1; i < options->operand_count; i++) {
+		produce->ended = false;
+		if (going(produce))
+			send_file(produce, options->operands[i]);
+	}
 }
 
 /* 0, or an errno: why it is no input. */
@@ -429,7 +507,7 @@ await_receipts(struct produce *produce)
 		int64_t before = account_outstanding(produce);
 		bool endless = produce->options->timeout_ms == OPTIONS_TIMEOUT_OFF_MS || produce->waits_for_space;
 
-		wait_for_event(produce, -1, -1);
+		wait_for_event(produce, -1, -1, -1);
 		if (account_outstanding(produce) < before || !tool_stopped() || !endless) {
 			progress_ns = clock_now_ns();
 		} else if ((clock_now_ns() - progress_ns) / CLOCK_NS_PER_MS >= ACCOUNT_STOP_MS) {

@@ -1,5 +1,5 @@
 #!/bin/bash
-# What `produce` reports about input that does not reach the log.
+# What `produce` does with doubtful input, with the members of jsonl and at a signal, and what it reports.
 #
 # shellcheck disable=SC2317 # check and await call the functions
 set -u
@@ -62,6 +62,84 @@ a_blank_record_of_another_framing_needs_a_key() {
 	stop_broker
 }
 
+# input_that_is_not_lines_needs_the_option INPUT ADVICE
+input_that_is_not_lines_needs_the_option() {
+	start_broker
+	printf '%b' "$1" >in
+	has_status 2 logbroker produce t in 2>produce.err
+	grep -q "^logbroker: in: .*$2.*give --framing lines" produce.err
+	logbroker produce --framing lines t in 2>produce.err
+	logbroker consume t | cmp - in
+	stop_broker
+}
+
+# list_partitions TOPIC: prints the payloads of each of four partitions, such as "a,b||c|".
+list_partitions() {
+	local partition
+	for partition in 0 1 2 3; do
+		logbroker consume "$1/$partition" | paste -sd ,
+	done | paste -sd '|'
+}
+
+an_export_keeps_its_partitions() {
+	topics=$'t = 4\ncopy = 4\nnarrow = 2\none = 1' start_broker
+	seq 3000 | awk '{ print $1 % 7 ":" $1 }' | logbroker produce --key-delim : t
+	logbroker consume -o jsonl t >exported
+	logbroker produce --framing jsonl --batch-records 10 copy exported
+	[ "$(list_partitions copy)" = "$(list_partitions t)" ]
+	logbroker produce --framing jsonl one exported
+	[ "$(logbroker consume one | wc -l)" -eq 3000 ]
+	grep '"partition":2' exported | has_status 2 logbroker produce --framing jsonl narrow 2>produce.err
+	grep -q '"partition" of record 1 is not one from 0 to 1' produce.err
+	stop_broker
+}
+
+# the_members_choose 'PARTITIONS' 'MEMBERS' [OPTION...]: with four partitions, the keys a to d choose 0 to 3.
+the_members_choose() {
+	topics='t = 4' start_broker
+	printf '{%s,"payload":"b:%s"}\n' "$2" 1 "$2" 2 | logbroker produce --framing jsonl --batch-records 1 "${@:3}" t
+	[ "$(list_partitions t)" = "$1" ]
+	stop_broker
+}
+
+a_number_as_key_is_its_text() {
+	topics='t = 64' start_broker
+	[ "$(echo '{"key": 42 ,"payload":"x"}' | logbroker produce --framing jsonl --offsets t | cut -f 1)" = \
+	    "$(echo x | logbroker produce -k 42 --offsets t | cut -f 1)" ]
+	stop_broker
+}
+
+a_partition_that_is_no_number_is_a_bad_record() {
+	topics='t = 4' start_broker
+	printf '{"partition":%s,"payload":"x"}\n' -1 '"1"' 1.5 99999999999999999999 4 3 |
+	    has_status 7 logbroker produce --framing jsonl --on-bad-record skip t 2>produce.err
+	grep -q '5 bad records skipped' produce.err
+	[ "$(list_partitions t)" = '|||x' ]
+	stop_broker
+}
+
+has_stored() {
+	[ "$(logbroker consume t | xargs)" = "$1" ]
+}
+
+# a_pipe_is_read_to_its_end_after_a_signal LAST_WORDS STATUS STORED
+a_pipe_is_read_to_its_end_after_a_signal() {
+	start_broker
+	mkfifo pipe
+	logbroker produce t <pipe 2>produce.err &
+	exec 4>pipe
+	echo first >&4
+	await has_stored first
+	kill $!
+	sleep 0.2	# A producer that stops reading ends meanwhile.
+	printf '%b' "$1" >&4
+	exec 4>&-
+	has_status "$2" wait $!
+	has_stored "$3"
+	[ "$2" -eq 0 ] || grep -q '2 records acknowledged, .* 1 read and not sent' produce.err
+	stop_broker
+}
+
 # type_into COMMAND...: passes standard input through a terminal.
 type_into() {
 	python3 -c 'import os, subprocess, sys, termios
@@ -74,19 +152,20 @@ os.write(keyboard, sys.stdin.buffer.read() + b"\4")
 sys.exit(command.wait())' "$@"
 }
 
-# only_a_cut_line_gets_a_warning FEEDER FRAMING TYPED_BYTES STORED_BYTES WARNINGS
-only_a_cut_line_gets_a_warning() {
+# a_whole_line_is_stored FEEDER BYTES
+a_whole_line_is_stored() {
 	start_broker
-	printf "%0$3d\\n" 0 | "$1" logbroker produce --framing "$2" t 2>produce.err
-	[ "$(grep -c 'terminal.*a file or a pipe' produce.err || :)" -eq "$5" ]
-	logbroker consume --framing "$2" t | cmp - <(printf "%0$4d\\n" 0)
+	printf "%0$2d\\n" 0 | "$1" logbroker produce t
+	logbroker consume t | cmp - <(printf "%0$2d\\n" 0)
 	stop_broker
 }
 
-each_cut_line_gets_a_warning() {
+# a_cut_line_is_a_bad_record STATUS STORED OPTION...
+a_cut_line_is_a_bad_record() {
 	start_broker
-	printf 'a\n%05000d\nb\n' 1 2 | type_into logbroker produce t 2>produce.err
-	[ "$(grep -c terminal produce.err)" -eq 2 ]
+	printf 'a\n%05000d\nb\n' 1 | has_status "$1" type_into logbroker produce "${@:3}" t 2>produce.err
+	grep -q 'terminal.*a file or a pipe' produce.err
+	[ "$(logbroker consume t | xargs)" = "$2" ]
 	stop_broker
 }
 
@@ -106,15 +185,30 @@ check empty_lines_need_no_key '{"k":1} a\r\n\r\n\t' 'a\r\n'
 check empty_lines_need_no_key 'k \n\n \n' '\n\n'
 check a_skipped_line_keeps_its_number
 check a_blank_record_of_another_framing_needs_a_key
-check only_a_cut_line_gets_a_warning command lines 4095 4095 0
+check input_that_is_not_lines_needs_the_option '\x1f\x8b\x08 and\nmore\n' zcat
+check input_that_is_not_lines_needs_the_option '\xfe\xff\0a\0\n' iconv
+check input_that_is_not_lines_needs_the_option '[\n  [\n    1\n  ]\n]\n' 'JSON array'
+check input_that_is_not_lines_needs_the_option '\xef\xbb\xbf[ {\r\n  "a" : 1\r\n} ]\r\n' 'JSON array'
+check input_that_is_not_lines_needs_the_option '{\n "order": 7\n}\n' 'JSON object.*jq -c.*--framing none'
+check an_export_keeps_its_partitions
+check the_members_choose '||b:1,b:2|' '"key":"\u0063"'
+check the_members_choose '||b:1,b:2|' '"key":"c","partition":null,"other":{"partition":1}'
+check the_members_choose '|||b:1,b:2' '"partition":3,"key":"c"'
+check the_members_choose 'b:1,b:2|||' '"partition":9,"key":"c"' -p 0
+check the_members_choose 'b:1,b:2|||' '"partition":3,"key":"c"' -k a
+check the_members_choose '|1,2||' '"partition":3,"key":"c"' --key-delim :
+check a_number_as_key_is_its_text
+check a_partition_that_is_no_number_is_a_bad_record
+check a_pipe_is_read_to_its_end_after_a_signal 'last\nwords\n' 0 'first last words'
+check a_pipe_is_read_to_its_end_after_a_signal 'last\nwor' 7 'first last'
+check a_whole_line_is_stored command 4095
 if command -v python3 >/dev/null; then
-	check only_a_cut_line_gets_a_warning type_into lines 4094 4094 0
-	check only_a_cut_line_gets_a_warning type_into lines 5000 4095 1
-	check only_a_cut_line_gets_a_warning type_into none 5000 4095 1
-	check each_cut_line_gets_a_warning
+	check a_whole_line_is_stored type_into 4094
+	check a_cut_line_is_a_bad_record 7 a
+	check a_cut_line_is_a_bad_record 7 'a b' --on-bad-record skip
+	check a_cut_line_is_a_bad_record 2 '' --framing none
 	check cut_json_is_blamed_on_the_terminal
 else
-	skip 'python3 is not installed' only_a_cut_line_gets_a_warning each_cut_line_gets_a_warning \
-	    cut_json_is_blamed_on_the_terminal
+	skip 'python3 is not installed' a_cut_line_is_a_bad_record cut_json_is_blamed_on_the_terminal
 fi
 finish

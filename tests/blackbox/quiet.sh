@@ -107,20 +107,6 @@ an_added_partition_counts_as_the_job_reads_it() {
 	stop_broker
 }
 
-an_ignored_key_of_jsonl_is_reported_once() {
-	start_broker
-	printf '{"key":"alice","payload":"alice=%s"}\n' 1 2 3 >keyed
-	echo '{"key": null,"other":{"key":1},"payload":"key"}' >keyless
-	status_is 0 logbroker produce --framing jsonl t keyed keyed
-	[ "$(grep -c '"key" is ignored.*--key-delim' job.err)" -eq 1 ]
-	for words in 't keyless' 't/0 keyed' '-k alice t keyed' '--key-delim = t keyed'; do
-		# shellcheck disable=SC2086 # several words
-		status_is 0 logbroker produce --framing jsonl $words
-		[[ $(<job.err) != *ignored* ]]
-	done
-	stop_broker
-}
-
 a_list_selects_partitions() {
 	start_broker
 	fill
@@ -220,7 +206,6 @@ check a_follower_saves_a_skip_without_a_record
 check the_wait_for_an_offset_is_reported_without_a_record
 check short_producers_spread
 check an_added_partition_counts_as_the_job_reads_it
-check an_ignored_key_of_jsonl_is_reported_once
 check a_list_selects_partitions
 check the_lag_counts_only_the_selection
 check every_position_is_reported

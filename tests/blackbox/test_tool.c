@@ -1934,7 +1934,7 @@ START_TEST(a_later_signal_kills)
 }
 END_TEST
 
-/* What was read is delivered, and said; what was not read is not. */
+/* The pipe stays open, so the reading ends 5 seconds after the signal. What was read is delivered and counted. */
 START_TEST(exit_7_a_signal_ends_produce_with_what_was_read)
 {
 	fake_start(&fake, 1, true);

@@ -323,22 +323,6 @@ START_TEST(a_long_table_of_sockets_does_not_block_the_supervisor)
 }
 END_TEST
 
-START_TEST(produce_names_zcat_and_sends_compressed_input_unchanged)
-{
-	static const char input[] = "\x1f\x8b\x08 and\nmore\n";
-	char address[32];
-
-	broker_start(&broker, &(struct broker_config){ 0 });
-	snprintf(address, sizeof(address), "127.0.0.1:%d", broker.port);
-	run_tool(&run, address, "produce t", input, strlen(input));
-	ck_assert_int_eq(run.code, 0);
-	ck_assert_ptr_nonnull(strstr(run.err, "zcat"));
-	run_tool(&run, address, "consume t", "", 0);
-	ck_assert_str_eq(run.out, input);
-	session_end();
-}
-END_TEST
-
 int
 main(void)
 {
@@ -364,6 +348,5 @@ main(void)
 	tcase_add_loop_test(tests, a_reload_leaves_nothing_pending_when_only_the_machine_has_changed, 0, 2);
 	tcase_add_loop_test(tests, a_leak_of_connections_gets_a_notice_and_its_address_is_logged, 0, 2);
 	tcase_add_test(tests, a_long_table_of_sockets_does_not_block_the_supervisor);
-	tcase_add_test(tests, produce_names_zcat_and_sends_compressed_input_unchanged);
 	return broker_main(suite);
 }

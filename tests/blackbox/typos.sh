@@ -26,15 +26,13 @@ the_help_has_daily_verbs_before_repairs() {
 	[ "$(xargs <order)" = 'Write produce Watch status Back repair' ]
 }
 
-# warns MARKS BLANKS INPUT [ARRAYS [OBJECTS]]: the input gives these numbers of warnings, and is stored as it is.
+# warns MARKS BLANKS INPUT: the input gives these numbers of warnings, and is stored as it is.
 warns() {
 	topics='t = 1' start_broker
 	printf '%b' "$3" >input
 	logbroker produce t input 2>run.err
 	[ "$(grep -c '^logbroker: input: .* byte order mark' run.err || :)" -eq "$1" ]
 	[ "$(grep -c '^logbroker: input: a blank line' run.err || :)" -eq "$2" ]
-	[ "$(grep -c '^logbroker: input: .* JSON array' run.err || :)" -eq "${4:-0}" ]
-	[ "$(grep -c '^logbroker: input: .* JSON object .*jq -c.*--framing none' run.err || :)" -eq "${5:-0}" ]
 	logbroker consume t | cmp - input
 }
 
@@ -51,16 +49,13 @@ check fails_with 2 "no option '--since' before the verb; put it after the verb" 
 check fails_with 2 'echo TEXT | logbroker produce audit' produce audit hello
 check an_unknown_topic_gets_fitting_advice
 check the_help_has_daily_verbs_before_repairs
+check fails_with 2 '14:05 means today' follow -b ./none --since +1h t
+check fails_with 2 '14:05 means today' consume -b ./none --since +1h --checkpoint pos t
 check warns 0 1 '{"a":1}\n\n{"a":2}\n\n'
 check warns 0 1 '\n{"a":1}\n'
 check warns 1 1 '\xef\xbb\xbf{"a":1}\r\n\r\n\xef\xbb\xbf{"a":2}\r\n'
 check warns 1 0 '{"a":1}\n\xef\xbb\xbf{"a":2}\n'
 check warns 0 0 'text\n\n{"a":1}\n\n'
 check warns 0 0 '{"a":1}\n {"a":2}\n'
-check warns 0 0 '[\n  [\n    1\n  ]\n]\n[\n]\n' 1
-check warns 1 0 '\xef\xbb\xbf[ \r\n  {"a":1}\r\n]\r\n' 1
 check warns 0 0 '[ info ] text\n[\n'
-check warns 0 0 '\n[ {\n  "a" : 1\n} ]\n' 1
-check warns 0 0 '{\n "order": 7\n}\n{\n "order": 8\n}\n' 0 1
-check warns 1 0 '\xef\xbb\xbf{\r\n "order": 7\r\n}\r\n' 0 1
 finish

@@ -102,6 +102,17 @@ START_TEST(a_json_topic_takes_a_key_and_a_value_on_each_line)
 }
 END_TEST
 
+START_TEST(the_request_overrules_the_members_of_an_export)
+{
+	start_empty(&four);
+	post_bytes(_i == 0 ? "t/1?framing=jsonl" : "t?framing=jsonl&key=b", NULL,
+	    BYTES("{\"partition\":3,\"key\":\"a\",\"payload\":\"x\"}"));
+	web_expect(&web, 204, NULL);
+	ck_assert_int_eq(find_end("t", 1), 1);
+	end_test();
+}
+END_TEST
+
 static const struct { const char *target, *body; size_t size; int status; const char *text; } refusals[] = {
 	{ "t?key_delim=:", BYTES("a:1\nb:2\nc\n"), 400, "line 3 has no key" },
 	{ "t?key_delim=:", BYTES("a:1\n\nb:2\n"), 400, "line 2 has no key" },
@@ -110,6 +121,8 @@ static const struct { const char *target, *body; size_t size; int status; const 
 	{ "t?key_delim=:&framing=len32", BYTES("\0\0\0\3a:1\0\0\0\7b:"), 400, "begins at byte 7" },
 	{ "t?key_delim=:&framing=jsonl", BYTES("{\"payload\":\"a:1\"}\n{\"payload\":\"b\"}"), 400,
 	    "record 2 at byte 18 has no key" },
+	{ "t?framing=jsonl", BYTES("{\"payload\":\"a\"}\n{\"partition\":1,\"payload\":\"b\"}"), 400, "do not choose a partition" },
+	{ "t?framing=jsonl", BYTES("{\"key\":\"k\",\"payload\":\"a\"}"), 400, "do not choose a partition" },
 	{ "j?key_delim=:", BYTES("a:1\nb:{\n"), 400, "line 2 is not JSON" },
 	{ "j?key_delim=:&framing=lines", BYTES("a:1\nb:\n"), 400, "line 2 is not JSON" },
 	{ "j?key_delim=:", BYTES("[{\"a\":1},{\"a\":2}]"), 400, "line 1 is not JSON" },
@@ -594,6 +607,7 @@ main(void)
 	tcase_add_loop_test(bodies, a_json_topic_takes_a_key_and_a_value_on_each_line, 0, 2);
 	tcase_add_test(bodies, a_bad_body_stores_nothing_and_the_answer_names_the_place);
 	tcase_add_test(bodies, a_share_is_split_into_batches_and_a_large_record_is_refused);
+	tcase_add_loop_test(bodies, the_request_overrules_the_members_of_an_export, 0, 2);
 	tcase_add_test(bodies, a_record_of_exactly_the_limit_is_stored);
 	tcase_add_loop_test(bodies, a_million_records_for_1000_partitions_stay_within_the_budget, 0, 2);
 	tcase_add_loop_test(bodies, a_crowd_of_posts_for_many_partitions_stays_within_the_budget, 0, 2);

@@ -480,7 +480,7 @@ START_TEST(framing_jsonl_survives_any_line)
 		for (size_t k = begin; k < size; k++)
 			line[k] = (uint8_t)bytes[(size_t)rand() % (sizeof bytes - 1)];
 		line = realloc(line, size == 0 ? 1 : size);
-		if (json_read_record(line, size, &payload, &payload_bytes, &(bool){ false }, &at) == NULL)
+		if (json_read_record(line, size, &payload, &payload_bytes, &(struct json_route){ 0 }, &at) == NULL)
 			ck_assert(payload >= line && payload_bytes > 0 && payload + payload_bytes <= line + size);
 		else
 			ck_assert_uint_le(at, size);
