@@ -111,8 +111,8 @@ func WithSinceTime(when time.Time) Option {
 	return WithSince(formatTime(when))
 }
 
-// WithUntil ends at a time like that of WithSince. It never waits, so a future time means "now". Two periods that meet can
-// share the records of about a second. The gateway reads both texts in its own time zone.
+// WithUntil ends at a time like that of WithSince. It never waits, so a future time means "now". The end is excluded, and
+// exact at a whole second. The gateway reads both texts in its own time zone.
 func WithUntil(when string) Option {
 	return option("WithUntil", when != "", `a time such as "now"`, func(o *options) { o.until = when })
 }
