@@ -380,6 +380,17 @@ check the_tool_gets_the_survivors_at_their_offsets latest
 check the_tool_stops_at_a_gap_and_names_the_next_offset
 check a_checkpoint_passes_the_gap_at_the_end
 check a_checkpoint_inside_a_gap_goes_on
+a_read_by_time_does_not_pass_a_lost_end() {
+	copy_gaps
+	touch -d +2hours "$(name_segment 0 105)"
+	shift_clock $((3 * 3600))
+	serve
+	refuses "/0?since=@$((EPOCHSECONDS + 3600))" 410 'offset 100 is lost in partition 0'
+	get '/0?since=now' | cmp - /dev/null
+	stop_broker
+}
+
+check a_read_by_time_does_not_pass_a_lost_end
 check pages_give_the_survivors on_gap=earliest
 check pages_give_the_survivors 'on_gap=earliest&limit=7&live=long-poll'
 check pages_give_the_survivors limit=9 '/offsets?partitions=0,1'

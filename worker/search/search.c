@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/clock.h"
 #include "worker/search/snapshot.h"
@@ -38,7 +39,7 @@ search_begin(const struct partition *p, int64_t time_ms)
 	search->sealed_count = p->sealed_count;
 	for (size_t i = 0; i < p->sealed_count; i++) {
 		search->extents[i] = snapshot_get_extent(p, &p->sealed[i]);
-		/* A gap has no times. As undated records, it would draw the lower bound back, and the reader would wait there. */
+		/* A gap has no times. As undated records, it would draw the lower bound back for any time; see include_gaps. */
 		if (p->sealed[i].gap_base != 0)
 			search->extents[i].end = p->sealed[i].gap_base;
 	}
@@ -180,6 +181,34 @@ visit_sealed(struct search *search, struct snapshot_extent *extent)
 		visit_records(search, extent->base, extent->end, range);
 }
 
+/* The repair of a lost end has created the empty active segment. */
+static bool
+is_after_repair(const struct search *search)
+{
+	char name[SEGMENT_NAME_BYTES];
+	struct stat file;
+
+	segment_name(name, search->log.active.base);
+	return fstatat(search->log.dir_fd, name, &file, 0) == 0 &&
+	    search->time_ms > (int64_t)file.st_mtim.tv_sec * 1000 + file.st_mtim.tv_nsec / CLOCK_NS_PER_MS;
+}
+
+/*
+ * The records of a gap are no newer than the record after it, or than the repair if there is none. So a gap that ends at the lower
+ * bound may have held records from after the time.
+ */
+static void
+include_gaps(struct search *search)
+{
+	int64_t lower = search->bounds.lower;
+
+	for (size_t i = search->sealed_count; i > 0; i--)
+		if (lower == search->extents[i].base)
+			lower = search->extents[i - 1].end;
+	if (lower < search->bounds.lower && (search->bounds.lower < search->log.log_end || !is_after_repair(search)))
+		search->bounds.lower = lower;
+}
+
 void
 search_run(struct search *search)
 {
@@ -191,6 +220,7 @@ search_run(struct search *search)
 	}
 	visit_index(search, &search->extents[search->sealed_count]);
 	visit_marks(search, &search->log.unstored, search->log.log_end);
+	include_gaps(search);
 }
 
 void
