@@ -106,21 +106,35 @@ public class Worker {
         if (topic.query != null) {
             throw new Failure("follow takes a URL without a query");
         }
+        String name = readerName(file);
+        file = followLinks(file);
         // The lock keeps out a second Worker and logbroker seek. It needs its own file, because each save replaces the other one.
         try (var lockFile = FileChannel.open(Path.of(file + ".lock"), StandardOpenOption.CREATE, StandardOpenOption.WRITE)) {
             if (lockFile.tryLock() == null) {
                 throw new Failure("another follower uses " + file);
             }
-            followLocked(topic, file);
+            followLocked(topic, file, name);
         }
     }
 
-    private static void followLocked(Topic topic, Path file) throws Failure, IOException, InterruptedException {
-        String reader = "&reader=" + readerName(file);
+    /** A save must replace the target of a link, which need not exist yet. */
+    private static Path followLinks(Path file) throws Failure, IOException {
+        for (int links = 0; Files.isSymbolicLink(file); links++) {
+            if (links == 40) {
+                throw new Failure(file + " is a loop of symbolic links");
+            }
+            Path target = file.toAbsolutePath().resolveSibling(Files.readSymbolicLink(file));
+            file = target.getParent().toRealPath().resolve(target.getFileName());
+        }
+        return file;
+    }
+
+    private static void followLocked(Topic topic, Path file, String name) throws Failure, IOException, InterruptedException {
+        String reader = "&reader=" + name;
         if (Files.notExists(file)) {
             savePosition(file, header(readPage(topic, file, "limit=0" + reader), "Stream-Next-Offset"));
             System.err.println("first start, because " + file.toAbsolutePath() + " had no position; reading from the log start"
-                    + adviseOnName(readerName(file)));
+                    + adviseOnName(name));
         }
         String position = loadPosition(file);
         String closed = "";

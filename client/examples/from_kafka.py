@@ -571,6 +571,8 @@ def main() -> None:
         return
     if arguments.group is not None and not arguments.state.exists():
         raise Stop(f"{arguments.state} does not exist; give the state file of the run with --last")
+    if arguments.state.is_symlink():  # A save must replace its target.
+        arguments.state = Path(os.path.realpath(arguments.state))
     lock_state(arguments.state)
     kafka = Kafka(settings, arguments.topic)
     copy = Copy(kafka, arguments.url, arguments.state)

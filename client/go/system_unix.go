@@ -77,6 +77,16 @@ func copyPermissions(file *os.File, old os.FileInfo) {
 
 type fileLock struct{ file *os.File }
 
+// mayFollow keeps another user's link from making root create a file where that user could not.
+func mayFollow(link os.FileInfo, directory string) bool {
+	owner := link.Sys().(*syscall.Stat_t).Uid
+	if os.Geteuid() != 0 || owner == 0 {
+		return true
+	}
+	info, err := os.Stat(directory)
+	return err == nil && info.Sys().(*syscall.Stat_t).Uid == owner
+}
+
 // lockFile creates a file and locks it until Close, or the end of the process. It returns ErrFileInUse if the lock is taken.
 func lockFile(path string) (io.Closer, error) {
 	return createAndLock(path)

@@ -66,3 +66,7 @@ func lockOpenFile(file *os.File, lockedByte uint32) (io.Closer, error) {
 func createDirectory(path string) error {
 	return os.Mkdir(path, 0o777)
 }
+
+func mayFollow(os.FileInfo, string) bool {
+	return true
+}

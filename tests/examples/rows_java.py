@@ -356,6 +356,8 @@ def a_running_worker_locks_its_file(case: Case) -> None:
     require(lambda: case.has_ended() or Path("position").exists(), "the first save")
     with serve_statuses([]) as url:  # Without the lock, the second worker ends with 404.
         expect_failure("another follower uses position", "follow", url, "position")
+        Path("link").symlink_to("position")
+        expect_failure("another follower uses /.*/position", "follow", url, "link")
     seek = subprocess.run(["logbroker", "seek", "--checkpoint", "position", "events", "--to=end", "--apply"], capture_output=True)
     if seek.returncode != 9:
         raise Failure(f"seek must exit with 9: {seek}")

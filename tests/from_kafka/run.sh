@@ -149,6 +149,15 @@ a_changed_topic_here_is_refused() {
 	stops_with 'had 4 partitions, and now has 5' copy
 }
 
+a_linked_state_file_stays_a_link() {
+	begin 0
+	ln -s shared.state orders.state
+	copy 2>copy.err
+	[ -L orders.state ]
+	[ -s shared.state ]
+	stop_broker
+}
+
 the_state_file_of_another_copy_is_refused() {
 	begin 0
 	mock topic clicks 3
@@ -419,6 +428,7 @@ check a_foreign_record_in_an_open_step_is_found 1
 check a_foreign_record_during_the_last_run_is_found
 check a_topic_with_other_records_is_refused
 check a_changed_topic_here_is_refused
+check a_linked_state_file_stays_a_link
 check the_state_file_of_another_copy_is_refused
 check a_killed_broker_stops_the_run
 check a_lost_kafka_stops_the_run

@@ -19,9 +19,9 @@ def prepare(scene: Scene) -> None:
     FILE.parent.mkdir()
 
 
-def handle_record(topic: Handle) -> int:
+def handle_record(topic: Handle, file: Path = FILE) -> int:
     """Follows for one record, saves the position, and returns the record's offset."""
-    follower = topic.follow(file=str(FILE), limit=1)
+    follower = topic.follow(file=str(file), limit=1)
     offset = follower.do("next")["records"][0][1]
     follower.do("stop")
     follower.do("next")
@@ -80,6 +80,33 @@ def root_changes_no_file_through_a_link_beside_the_position(scene: Scene) -> Non
         Path(f"{FILE}-{suffix}.{suffix}").symlink_to(other)
         scene.topic.follow(file=f"{FILE}-{suffix}").start("next").ended.wait(PATIENCE)  # it may refuse the link
         same((other.read_text(), read_owner(other)), ("text", owner), f"the target of FILE.{suffix}")
+
+
+@rule(28)
+def a_linked_file_outlives_a_deploy(scene: Scene) -> None:
+    prepare(scene)
+    for offset in 0, 1:
+        link = Path(f"releases/{offset}/position")
+        link.parent.mkdir(parents=True)
+        link.symlink_to(f"../../{FILE}")
+        Path("current").unlink(missing_ok=True)
+        Path("current").symlink_to(link.parent)
+        same(handle_record(scene.topic, Path("current/position")), offset, "the offset")
+        check(link.is_symlink(), "a save has replaced the link")
+    scene.topic.follow(file=str(link)).do("next")
+    scene.topic.follow(file=str(FILE)).start("next").fails("Error", saying="another follower uses")
+
+
+@rule(28, needs_root=True)
+def root_follows_a_link_of_a_user_only_into_a_directory_of_that_user(scene: Scene) -> None:
+    prepare(scene)
+    link = Path("link")
+    link.symlink_to(FILE)
+    os.lchown(link, USER, GROUP)
+    scene.topic.follow(file=str(link)).start("next").fails(saying="give the real path")
+    same(list(FILE.parent.iterdir()), [], "the files")
+    os.chown(FILE.parent, USER, GROUP)
+    same(handle_record(scene.topic, link), 0, "the offset")
 
 
 @rule(28)

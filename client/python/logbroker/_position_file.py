@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from ._errors import Error
-from ._files import LockedFile, check_parent, decode_text, open_lock, replace_file, write_file
+from ._files import LockedFile, decode_text, follow_links, open_lock, replace_file, write_file
 
 MISTYPED = "has no valid position; write each partition with its next offset, without spaces, as in 0:4711,1:250"
 
@@ -18,7 +18,8 @@ class PositionFile:
 
     def open(self) -> str | None:
         """Take the lock. Return the position, or None if the file does not exist."""
-        check_parent(self._path)
+        self._path = follow_links(self._path)
+        self._lock.name = f"{self._path}.lock"
         if not self._lock.try_lock(open_lock(self._lock.name)):
             raise Error(f"another follower uses {self._path}")
         new = Path(f"{self._path}.new")
