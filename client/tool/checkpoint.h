@@ -22,7 +22,8 @@ struct checkpoint_position {
 };
 
 struct checkpoint {
-	const char *path;
+	const char *path;	/* as the user gave it */
+	char *target;		/* of the symbolic link at that path, or NULL */
 	int fd;			/* the file's, locked; -1: only read */
 	char topic[LB_TOPIC_NAME_MAX + 1];
 	struct checkpoint_position *positions;	/* by partition */
@@ -47,6 +48,13 @@ int checkpoint_read_fingerprints(struct checkpoint *checkpoint);
 /* Notes a selection (NULL: all) beside an open checkpoint. Returns an enum tool_exit. */
 int checkpoint_select(struct checkpoint *checkpoint, const char *selection);
 void checkpoint_close(struct checkpoint *checkpoint);
+
+/* The file that a save replaces, and beside which the locks and notes are. */
+static inline const char *
+checkpoint_file(const struct checkpoint *checkpoint)
+{
+	return checkpoint->target != NULL ? checkpoint->target : checkpoint->path;
+}
 
 /* -1: none is kept. */
 int64_t checkpoint_get(const struct checkpoint *checkpoint, int32_t partition);

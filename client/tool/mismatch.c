@@ -19,7 +19,7 @@ report_no_position(const struct checkpoint *checkpoint, int32_t partition)
 
 	if (checkpoint->http_text != NULL && position_find(&checkpoint->http, partition) == NULL)
 		tool_say("%s has no position for %s/%d, so its lag counts from the log start; if the follower uses partitions=, "
-		    "write that list to %s.partitions", path, checkpoint->topic, partition, path);
+		    "write that list to %s.partitions", path, checkpoint->topic, partition, checkpoint_file(checkpoint));
 	else if (checkpoint->is_directory)
 		tool_say("%s has no position for %s/%d, so its lag counts from the log start; check that its consumer runs", path,
 		    checkpoint->topic, partition);

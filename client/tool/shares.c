@@ -1,6 +1,7 @@
 /* See shares.h. */
 #include "client/tool/shares.h"
 
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include <errno.h>
@@ -138,13 +139,103 @@ shares_read(struct checkpoint *checkpoint, const char *path)
 	return result;
 }
 
+static char *
+format_save(const struct place *place, char line[SAVE_BYTES + 1])
+{
+	char text[POSITION_PLACE_BYTES];
+
+	position_format_place(place, text);
+	snprintf(line, SAVE_BYTES + 1, "%-*.*s\n", SAVE_BYTES - 1, SAVE_BYTES - 1, text + strcspn(text, ":") + 1);
+	return line;
+}
+
 int
 shares_write(int fd, const struct place *place)
 {
-	char text[POSITION_PLACE_BYTES], line[SAVE_BYTES + 1];
+	char line[SAVE_BYTES + 1];
 
-	position_format_place(place, text);
-	snprintf(line, sizeof(line), "%-*.*s\n", SAVE_BYTES - 1, SAVE_BYTES - 1, text + strcspn(text, ":") + 1);
+	format_save(place, line);
 	errno = ENOSPC;		/* for a short write */
 	return pwrite(fd, line, SAVE_BYTES, 0) == SAVE_BYTES && ftruncate(fd, SAVE_BYTES) == 0 ? durable_fsync(fd) : -1;
+}
+
+/* Puts a new file in place, with the owner and mode of `model`. Returns 0, or -1 with errno. */
+static int
+create_file(int folder, const char *name, const struct stat *model, const char *text)
+{
+	static const char aside[] = "seek.new";
+	int fd;
+	bool good;
+
+	unlinkat(folder, aside, 0);
+	fd = openat(folder, aside, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return -1;
+	/* Only root can give a file away. A user who shares the directory keeps its group and mode. */
+	good = (fchown(fd, model->st_uid, model->st_gid) == 0 || fchown(fd, (uid_t)-1, model->st_gid) == 0 ||
+	    geteuid() == model->st_uid) && fchmod(fd, model->st_mode & ACCESSPERMS) == 0;
+	good = good && dprintf(fd, "%s", text) > 0 && durable_fsync(fd) == 0;
+	if (close(fd) != 0 || !good || renameat(folder, aside, folder, name) != 0)
+		return -1;
+	return 0;
+}
+
+static int
+create_place(int folder, const struct stat *model, const struct place *place)
+{
+	char name[16], line[SAVE_BYTES + 1];
+
+	snprintf(name, sizeof(name), "%d", (int)place->partition);
+	return create_file(folder, name, model, format_save(place, line));
+}
+
+/* The files are flushed before "topic" counts them. Returns 0, or -1 with errno. */
+static int
+create_files(int folder, const char *topic, int32_t known, const struct place *places, int count)
+{
+	char line[LB_TOPIC_NAME_MAX + 16];
+	struct stat model;
+
+	if (fstatat(folder, "topic", &model, 0) != 0)
+		return -1;
+	for (const struct place *place = places; place < places + count; place++) {
+		for (; known < place->partition; known++)
+			if (create_place(folder, &model, &(struct place){ .partition = known }) != 0)
+				return -1;
+		if (create_place(folder, &model, place) != 0)
+			return -1;
+		known = MAX(known, place->partition + 1);
+	}
+	snprintf(line, sizeof(line), "%s %d\n", topic, (int)known);
+	if (durable_fsync(folder) != 0 || create_file(folder, "topic", &model, line) != 0)
+		return -1;
+	return durable_fsync(folder);
+}
+
+int
+shares_add(const struct checkpoint *checkpoint, const struct place *places, int count)
+{
+	struct checkpoint now = { .path = checkpoint->path };
+	int32_t known = 0;
+	int folder, result = read_topic(&now, &known);
+
+	if (result != TOOL_DONE)
+		return result;
+	folder = open(checkpoint->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	for (int i = 0; i < count && folder >= 0 && result == TOOL_DONE; i++) {
+		char name[16];
+
+		snprintf(name, sizeof(name), "%d", (int)places[i].partition);
+		if (places[i].partition < known && faccessat(folder, name, F_OK, 0) == 0) {
+			tool_say("%s/%s: a consumer has just added this file; stop it, and run this command again", now.path, name);
+			result = TOOL_BUSY;
+		}
+	}
+	if (result == TOOL_DONE && (folder < 0 || create_files(folder, now.topic, known, places, count) != 0)) {
+		tool_say("%s: cannot add a partition: %s; run this command again to finish", now.path, tool_explain(errno));
+		result = TOOL_PARTLY;
+	}
+	if (folder >= 0)
+		close(folder);
+	return result;
 }

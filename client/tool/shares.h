@@ -15,4 +15,10 @@ int shares_read(struct checkpoint *checkpoint, const char *path);
 /* Overwrites and flushes a partition's locked file, as a library does. Returns 0, or -1 with errno. */
 int shares_write(int fd, const struct place *place);
 
+/*
+ * Creates the files of `places`, which ascend and which the directory lacked at shares_read. Lower partitions without a file get
+ * offset 0, as from a library. The caller holds the lock for adding files. Reports a failure, and returns an enum tool_exit.
+ */
+int shares_add(const struct checkpoint *checkpoint, const struct place *places, int count);
+
 #endif

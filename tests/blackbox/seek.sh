@@ -97,8 +97,9 @@ a_mistake_changes_nothing() {
 			2|'' is wrong|t --to 0:1,
 			2|'0:@5' is wrong|t --to 0:@5
 			2|lists partition 0 twice|t --to 0:1,0:2
-			2|has no position for t/2|t --to 0:1,2:1
-			2|has no position for t/2|t/2 --to earliest
+			8|lists t/2, which does not exist|t --to 0:1,2:1
+			8|t/2 does not exist|t/2 --to earliest
+			2|has no position for t/2|t/2 --since 1h
 			2|does not list t/1|t/1 --to 0:1
 			2|would skip the records written since|t --at-most end
 			8|offset 10 is outside the log; choose one from 0 to 9|t --to 0:1,1:10
@@ -209,7 +210,7 @@ to_moves_forward_and_back_to_a_time() {
 a_position_that_looks_like_a_time_is_explained() {
 	begin
 	leaves_files 0 '--to 01:05 means partition 1, offset 5; a time needs its date' job/follower t --to 01:05
-	leaves_files 2 '--to 14:05 means partition 14, offset 5; a time needs its date' job/follower t --to 14:05
+	leaves_files 8 '--to 14:05 means partition 14, offset 5; a time needs its date' job/follower t --to 14:05
 	leaves_files 8 '--to 1:30 means partition 1, offset 30;' job/follower t --to 1:30 --apply
 	for position in 1:5 1:60 24:05 0:05,1:05; do
 		seek job/follower t --to $position || :
@@ -221,13 +222,45 @@ a_position_that_looks_like_a_time_is_explained() {
 	stop_broker
 }
 
-the_warning_counts_all_added_partitions() {
+to_adds_the_partitions_that_a_position_lacks() {
 	topics='t = 5' begin
-	leaves_files 0 'no position for t/2 and 2 more partitions;' job/follower t --to "@$EPOCHSECONDS"
-	echo 0:9,1:9,3:0 >job/follower
-	leaves_files 0 'no position for t/2 and 1 more partition;' job/follower t --to end
-	echo 0:9,1:9,2:0,3:0 >job/follower
-	leaves_files 0 'no position for t/4;' job/follower t --to end
+	seq 5 | logbroker produce t/3
+	logbroker trim t/3 --all --apply >out
+	seq 2 | logbroker produce t/3
+	seq 4 | logbroker produce t/4
+	chown 12345:54321 job/directory/topic 2>/dev/null || :
+	chmod 640 job/directory/topic
+	for path in "${kinds[@]}"; do
+		leaves_files 0 'nothing to move' "$path" t --at-most 0:9,1:9,2:0,3:7,4:4 --apply
+		leaves_files 0 'to move 1 partition,' "$path" t/3 --to earliest
+		seek "$path" t/3 --to earliest --apply
+		shows '3 5 5 0 0'
+		seek "$path" t/3 --to 6 --apply
+		shows '3 5 6 0 1'
+		seek "$path" t --to end --apply
+		[ "$(offsets_of "$path")" = '9 9 0 7 4' ]
+		[ ! -s topics.err ]
+	done
+	[ "$(cat job/directory/topic)" = 't 5' ]
+	[ "$(stat -c '%u %g %a' job/directory/{topic,2,3,4} | uniq | sed 's/.* //')" = 640 ]
+	grep -qxE '0:9,1:9,2:0,3:7:1:[0-9a-f]{8},4:4:1:[0-9a-f]{8}' job/follower
+	stop_broker
+}
+
+a_directory_gains_no_file_while_a_consumer_adds_some() {
+	topics='t = 3' begin
+	exec 4>job/directory/lock
+	flock 4
+	leaves_files 9 'stop it' job/directory t --to earliest --apply
+	stop_broker
+}
+
+a_follower_of_a_wide_topic_gains_only_named_partitions() {
+	topics='t = 130' begin
+	leaves_files 0 'nothing to move' job/follower t --to end --apply
+	leaves_files 2 'at most 128 partitions' job/follower t --to "$(seq -s , -f %g:0 2 129)" --apply
+	seek job/follower t/129 --to 0 --apply
+	[ "$(cat job/follower)" = 0:9,1:9,129:0 ]
 	stop_broker
 }
 
@@ -259,11 +292,8 @@ a_job_keeps_its_own_partitions() {
 	[ "$(offsets_of job/odd)" = '- 7' ]
 	seek job/odd t --to 8 --apply
 	[ "$(logbroker consume --checkpoint job/odd t/1)" = 9 ]
-	echo 0:1 >job/follower
-	leaves_files 0 'has no position for t/1' job/follower t --to end
-	leaves_files 0 'has no position for t/1' job/follower t --to "@$EPOCHSECONDS"
-	seek job/follower t --since 1h
-	has_status 1 grep -q 'has no position' seek.err
+	leaves_files 0 'nothing to move' job/odd t --to end --apply
+	leaves_files 2 'has no position for t/0' job/odd t --to 0:1,1:1 --apply
 	stop_broker
 }
 
@@ -360,12 +390,28 @@ nothing_is_written_through_a_link() {
 		leaves_files 2 'link; replace it' job/directory t --to earliest --apply
 	fi
 	[ "$(cat other)" = 9 ]
-	ln -s follower job/link
-	leaves_files 2 'it is a link' job/link t --to earliest --apply
-	ln -sf directory job/link
+	ln -s directory job/link
 	seek job/link t/0 --to 1 --apply
 	if chown -h 12345 job/link 2>/dev/null; then
 		leaves_files 2 'no link of another user' job/link/. t/0 --to 2 --apply
+	fi
+	stop_broker
+}
+
+a_link_to_the_file_stays_a_link() {
+	begin
+	for name in checkpoint follower; do
+		ln -s job/$name $name
+		seek $name t/0 --to 1 --apply
+		[ -L $name ]
+		[ "$(offsets_of job/$name)" = '1 9' ]
+		[ "$(echo $name*)" = $name ]
+	done
+	exec 5<job/follower.lock
+	flock 5
+	leaves_files 9 'stop it' follower t --to earliest --apply
+	if chown -h 12345 checkpoint 2>/dev/null; then
+		leaves_files 2 'no link of another user' checkpoint t/0 --to 2 --apply
 	fi
 	stop_broker
 }
@@ -417,7 +463,9 @@ check only_moved_partitions_get_a_fingerprint
 check a_damaged_record_gives_no_fingerprint
 check to_moves_forward_and_back_to_a_time
 check a_position_that_looks_like_a_time_is_explained
-check the_warning_counts_all_added_partitions
+check to_adds_the_partitions_that_a_position_lacks
+check a_directory_gains_no_file_while_a_consumer_adds_some
+check a_follower_of_a_wide_topic_gains_only_named_partitions
 check a_time_whose_records_are_removed_gives_a_warning
 check a_place_that_is_a_time_moves_like_its_offset
 check a_job_keeps_its_own_partitions
@@ -428,6 +476,7 @@ check a_held_partition_does_not_move
 check owners_and_modes_stay
 check nothing_is_written_through_a_link -s
 check nothing_is_written_through_a_link -P
+check a_link_to_the_file_stays_a_link
 check restore_prints_the_position_of_each_topic
 if strace -o /dev/null true 2>/dev/null; then
 	check repeating_finishes_an_interrupted_move signal=KILL write pwrite64 /^ftruncate /^fchown fchmod fsync /^rename

@@ -5,6 +5,10 @@ set -u
 [ ! -w /dev/shm ] || export TMPDIR=/dev/shm
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/skip.sh
+. "$(dirname "$0")/../kit/skip.sh"
+# shellcheck source=tests/kit/wallclock.sh
+. "$(dirname "$0")/../kit/wallclock.sh"
 
 topics='t = 1'
 
@@ -151,6 +155,72 @@ a_follower_without_a_checkpoint_notices_another_log() {
 	stop_broker
 }
 
+# Each release has a link to the shared file, which does not exist at first.
+a_linked_checkpoint_outlives_a_deploy() {
+	start_broker
+	mkdir shared
+	ln -s pos shared/alias
+	for release in 1 2; do
+		mkdir $release
+		ln -s ../shared/alias $release/pos
+		echo $release | logbroker produce t
+		prints $release consume --checkpoint $release/pos -p 0
+		[ "$(echo $release/*)" = $release/pos ]
+		[ -L $release/pos ]
+	done
+	replace_log
+	fails_with_8 'this is not the log' consume --checkpoint 1/pos
+	ln -s loop loop
+	has_status 2 logbroker consume --checkpoint loop t 2>job.err
+	stop_broker
+}
+
+root_follows_a_link_of_a_user_only_into_a_directory_of_that_user() {
+	start_broker
+	mkdir shared
+	ln -s shared/pos inner
+	ln -s inner pos
+	chown -h 12345 inner
+	has_status 2 logbroker consume --checkpoint pos t 2>job.err
+	grep -q 'give the real path' job.err
+	[ -z "$(ls shared)" ]
+	chown 12345 shared
+	prints '' consume --checkpoint pos
+	[ "$(stat -c %u shared/pos)" = 12345 ]
+	stop_broker
+}
+
+# The records 1 to 20 are three hours old. An hour later, 21 to 40 were written. Their loss was accepted after another hour.
+lose_the_end() {
+	topics+=$'\n[log]\nsegment_bytes = 2000\nskippable_gaps = yes'
+	for hours in 3 2; do
+		shift_clock $((-hours * 3600))
+		start_broker
+		seq -f %092g $((61 - 20 * hours)) $((80 - 20 * hours)) | logbroker produce --batch-records 5 --linger 20s t
+		stop_broker
+	done
+	rm data/t-0/*20.log
+	has_status 6 logbroker repair --apply data >repair.err 2>&1
+	touch -d -1hour data/t-0/*40.log
+	shift_clock 0
+	start_broker
+}
+
+a_read_by_time_meets_a_gap_that_may_hold_later_records() {
+	lose_the_end
+	fails_with_8 't/0 at offset 20: there is no record to deliver before offset 40' consume --since 150m
+	prints '' consume --since 30m
+	echo after | logbroker produce t
+	fails_with_8 't/0 at offset 20: there is no record to deliver before offset 40' consume --since 150m
+	prints after consume --since 150m --on-gap earliest
+	grep -q 'skipped 20 records' job.err
+	prints '' consume --since +1h
+	echo 0:41 >follower
+	logbroker seek --checkpoint follower t --since 150m --apply >out 2>seek.err
+	[[ $(<follower) = 0:20:* ]]
+	stop_broker
+}
+
 check a_follower_with_a_new_checkpoint_reads_the_backlog
 check a_start_from_the_end_applies_only_to_a_new_checkpoint '' consume --from latest
 check a_start_from_the_end_applies_only_to_a_new_checkpoint 3 follow --from -1 --to end
@@ -164,4 +234,11 @@ check a_running_follower_notices_the_loss_in_an_added_partition --checkpoint pos
 check a_start_at_the_end_has_a_fingerprint --from latest
 check a_start_at_the_end_has_a_fingerprint --since +1h
 check a_follower_without_a_checkpoint_notices_another_log
+check a_linked_checkpoint_outlives_a_deploy
+if [ $EUID -eq 0 ]; then
+	check root_follows_a_link_of_a_user_only_into_a_directory_of_that_user
+else
+	skip 'needs root' root_follows_a_link_of_a_user_only_into_a_directory_of_that_user
+fi
+check a_read_by_time_meets_a_gap_that_may_hold_later_records
 finish

@@ -8,7 +8,6 @@
 
 #include "client/tool/fingerprint.h"
 #include "client/tool/follower.h"
-#include "client/tool/selection.h"
 #include "client/tool/verb.h"
 
 struct planner {
@@ -30,12 +29,13 @@ check_call(const struct planner *p, enum lb_code code)
 static int
 compare_with_log(struct planner *p, const struct checkpoint *positions, int32_t partition, bool *is_foreign)
 {
-	const struct checkpoint_position *position = &positions->positions[partition];
+	int64_t next = checkpoint_get(positions, partition);
 
-	*is_foreign = position->next > p->topic->partitions[partition].high_watermark;
-	if (*is_foreign)
+	*is_foreign = next > p->topic->partitions[partition].high_watermark;
+	if (*is_foreign || next < 0)
 		return TOOL_DONE;
-	return check_call(p, fingerprint_compare(p->connection, p->topic, partition, &position->last, is_foreign, &p->error));
+	return check_call(p, fingerprint_compare(p->connection, p->topic, partition, &positions->positions[partition].last,
+	    is_foreign, &p->error));
 }
 
 static int
@@ -119,6 +119,9 @@ plan_move(struct planner *p, const struct lb_partition_metadata *log, struct mov
 	int result;
 
 	*move = (struct move){ checkpoint_get(p->saved, log->partition), .to = { log->partition, .since_ms = -1, .back = -1 } };
+	move->is_added = !checkpoint_holds(p->saved, log->partition);
+	if (move->is_added)
+		move->from = log->log_start_offset;
 	result = find_offset(p, log, &move->to.offset);
 	if (result == TOOL_DONE)
 		result = compare_with_log(p, p->saved, log->partition, &move->is_foreign);
@@ -134,7 +137,7 @@ plan_move(struct planner *p, const struct lb_partition_metadata *log, struct mov
 	move->way_back = MAX(move->from, log->log_start_offset);
 	move->repeated = MAX(move->from - move->to.offset, 0);
 	move->skipped = MAX(move->to.offset - move->way_back, 0);
-	move->is_change = move->to.offset != move->from || is_outdated(p, log, move);
+	move->is_change = move->is_added || move->to.offset != move->from || is_outdated(p, log, move);
 	if (move->is_change)
 		moves->changes++;
 	return result;
@@ -171,27 +174,29 @@ plan_partition(struct planner *p, int32_t partition, struct moves *moves)
 	return is_chosen ? plan_move(p, &p->topic->partitions[partition], moves) : check_unlisted(p, partition);
 }
 
-/* After --to with the end or a time, an operator expects that the reader gets no older record. */
-static void
-warn_of_added_partitions(const struct planner *p)
+/* A follower's position cannot hold all partitions of a wide topic, so it gains only those that the target names. */
+static bool
+is_added(const struct planner *p, int32_t partition)
 {
-	bool skips = p->target->kind == TARGET_END || (p->target->kind == TARGET_TIME && !p->target->only_back);
-	int32_t first = -1, more = 0;
+	bool is_named = p->target->partition >= 0 || p->target->kind == TARGET_OFFSETS;
+	bool is_too_wide = p->saved->http_text != NULL && p->topic->partition_count > POSITION_PLACES_MAX;
 
-	for (int32_t i = 0; i < p->topic->partition_count && skips; i++) {
-		if (!target_chooses(p->target, i) || checkpoint_holds(p->saved, i) || !selection_has(p->saved->selection, i))
-			continue;
-		if (first < 0)
-			first = i;
-		else
-			more++;
-	}
-	if (more > 0)
-		tool_say("%s has no position for %s/%d and %d more partition%s; if its reader takes them, it begins at the log "
-		    "start", p->saved->path, p->topic->name, first, more, tool_plural(more));
-	else if (first >= 0)
-		tool_say("%s has no position for %s/%d; if its reader takes that partition, it begins at the log start",
-		    p->saved->path, p->topic->name, first);
+	return partition < p->topic->partition_count && target_adds(p->target, p->saved, partition) && (is_named || !is_too_wide);
+}
+
+static int
+check_room(const struct planner *p, const struct moves *moves)
+{
+	int count = p->saved->http.count;
+
+	for (int i = 0; i < moves->count; i++)
+		if (moves->list[i].is_added)
+			count++;
+	if (p->saved->http_text == NULL || count <= POSITION_PLACES_MAX)
+		return TOOL_DONE;
+	tool_say("%s: a follower's position holds at most %d partitions; give the others to another follower", p->saved->path,
+	    POSITION_PLACES_MAX);
+	return TOOL_USAGE;
 }
 
 static int
@@ -205,13 +210,20 @@ plan_topic(struct planner *p, struct moves *moves)
 			return TOOL_RANGE;
 		}
 	}
+	if (p->target->partition >= p->topic->partition_count && !checkpoint_holds(p->saved, p->target->partition)) {
+		tool_say("%s/%d does not exist; check the topic and the partition", p->topic->name, p->target->partition);
+		return TOOL_RANGE;
+	}
+	moves->list = calloc((size_t)p->topic->partition_count + 1, sizeof(struct move));
+	if (moves->list == NULL) {
+		tool_say("out of memory");
+		return TOOL_INTERNAL;
+	}
 	result = follower_resolve(p->saved, p->topic, p->connection, p->options);
-	for (int32_t i = 0; i < p->saved->count && result == TOOL_DONE; i++)
-		if (checkpoint_holds(p->saved, i) && target_names(p->target, i))
+	for (int32_t i = 0; i < MAX(p->saved->count, p->topic->partition_count) && result == TOOL_DONE; i++)
+		if ((checkpoint_holds(p->saved, i) && target_names(p->target, i)) || is_added(p, i))
 			result = plan_partition(p, i, moves);
-	if (result == TOOL_DONE)
-		warn_of_added_partitions(p);
-	return result;
+	return result == TOOL_DONE ? check_room(p, moves) : result;
 }
 
 int
@@ -222,11 +234,7 @@ moves_plan(struct moves *moves, struct checkpoint *saved, const struct target *t
 	const char *name = saved->topic;
 	int result = TOOL_DONE;
 
-	*moves = (struct moves){ .list = calloc((size_t)saved->count + 1, sizeof(struct move)) };
-	if (moves->list == NULL) {
-		tool_say("out of memory");
-		return TOOL_INTERNAL;
-	}
+	*moves = (struct moves){ 0 };
 	p.connection = verb_open_connection(options, &result);
 	if (p.connection != NULL)
 		result = check_call(&p, lb_connection_describe(p.connection, &name, 1, &metadata, &p.error));

@@ -10,6 +10,7 @@ struct move {
 	int64_t way_back;		/* `from`, or the log start if that is later */
 	int64_t repeated, skipped;	/* meaningless if `is_foreign` */
 	bool is_foreign;		/* `from` is beyond the end, or follows another record */
+	bool is_added;			/* the reader has no position there; `from` is the log start */
 	bool is_change;
 };
 

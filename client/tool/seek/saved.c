@@ -110,7 +110,7 @@ probe_readers(const struct saved *saved)
 
 	for (int i = 0; i < saved->lock_count && error == 0; i++) {
 		if (!is_directory)
-			snprintf(name, sizeof(name), "%s.locks", saved->positions.path);
+			snprintf(name, sizeof(name), "%s.locks", checkpoint_file(&saved->positions));
 		else if (saved->locks[i] >= 0)
 			snprintf(name, sizeof(name), "%s/locks/%d.locks", saved->positions.path, i);
 		else
@@ -156,7 +156,7 @@ lock_directory(struct saved *saved, const struct target *target)
 static int
 lock_follower(struct saved *saved)
 {
-	const char *path = saved->positions.path;
+	const char *path = checkpoint_file(&saved->positions);
 	char name[NAME_BYTES];
 
 	snprintf(name, sizeof(name), "%s.lock", path);
@@ -182,8 +182,8 @@ lock_file(struct saved *saved)
 	const char *path = saved->positions.path;
 	struct stat status;
 
-	if (lstat(path, &status) != 0 || !S_ISREG(status.st_mode))
-		return refuse_file(path, "it is a link or a pipe; give the reader's file itself");
+	if (stat(path, &status) != 0 || !S_ISREG(status.st_mode))
+		return refuse_file(path, "it is not a regular file; give the reader's file itself");
 	if (geteuid() != 0 && geteuid() != status.st_uid)
 		return refuse_file(path, "it belongs to another user; run this command as that user or as root");
 	return saved->positions.http_text != NULL ? lock_follower(saved) : TOOL_DONE;
@@ -196,7 +196,7 @@ saved_lock(struct saved *saved, const struct target *target)
 
 	if (geteuid() == 0 && holders_has_link_of_user(saved->positions.path))
 		return refuse_file(saved->positions.path, "root writes through no link of another user; give the real path");
-	saved->locks = calloc((size_t)count, sizeof(int));
+	saved->locks = calloc((size_t)count + 1, sizeof(int));
 	if (saved->locks == NULL) {
 		tool_say("out of memory");
 		return TOOL_INTERNAL;
@@ -218,13 +218,59 @@ saved_lock(struct saved *saved, const struct target *target)
 
 /* ---- writing ---- */
 
+/* Takes the lock under which consumers add files, as far as they have created it. Sets *fd to a descriptor, or to -1. */
+static int
+lock_additions(const struct saved *saved, int *fd)
+{
+	char name[NAME_BYTES];
+	int error;
+
+	snprintf(name, sizeof(name), "%s/lock", saved->positions.path);
+	*fd = open(name, O_RDWR | OPEN_FLAGS);
+	error = *fd >= 0 ? holders_lock(*fd) : errno;
+	if (error != 0 && error != ENOENT)
+		return check_lock(name, error);
+	snprintf(name, sizeof(name), "%s/locks/lock.locks", saved->positions.path);
+	error = holders_probe(name);
+	return error == ENOENT ? TOOL_DONE : check_lock(name, error);
+}
+
+static int
+add_files(const struct saved *saved, const struct moves *moves)
+{
+	struct place *places = calloc((size_t)moves->count + 1, sizeof(*places));
+	int fd = -1, count = 0, result = TOOL_DONE;
+
+	if (places == NULL) {
+		tool_say("out of memory");
+		return TOOL_INTERNAL;
+	}
+	for (const struct move *move = moves->list; move < moves->list + moves->count; move++)
+		if (move->is_added)
+			places[count++] = move->to;
+	if (count > 0)
+		result = lock_additions(saved, &fd);
+	if (count > 0 && result == TOOL_DONE)
+		result = shares_add(&saved->positions, places, count);
+	if (fd >= 0)
+		close(fd);
+	free(places);
+	return result;
+}
+
 static int
 write_directory(const struct saved *saved, const struct moves *moves)
 {
+	int result = add_files(saved, moves);
+
+	if (result != TOOL_DONE)
+		return result;
 	for (const struct move *move = moves->list; move < moves->list + moves->count; move++) {
 		int32_t partition = move->to.partition;
 
-		if (move->is_change && shares_write(partition < saved->lock_count ? saved->locks[partition] : -1, &move->to) != 0) {
+		if (!move->is_change || move->is_added)
+			continue;
+		if (shares_write(partition < saved->lock_count ? saved->locks[partition] : -1, &move->to) != 0) {
 			tool_say("%s/%d: cannot save the position: %s", saved->positions.path, partition, tool_explain(errno));
 			tool_say("some partitions may have moved; run this command again to finish");
 			return TOOL_PARTLY;
@@ -243,6 +289,8 @@ write_file(struct checkpoint *positions, const struct moves *moves)
 			continue;
 		if (place != NULL)
 			*place = move->to;
+		else if (positions->http_text != NULL)
+			position_add(&positions->http, move->to.partition, &move->to);	/* moves_plan has checked the room */
 		else if (checkpoint_set_place(positions, &move->to) != 0)
 			return TOOL_INTERNAL;
 	}

@@ -9,6 +9,7 @@
 
 #include "client/shared/moment.h"
 #include "client/shared/tool.h"
+#include "client/tool/selection.h"
 #include "common/number.h"
 
 bool
@@ -22,6 +23,14 @@ target_chooses(const struct target *target, int32_t partition)
 {
 	return target_names(target, partition) &&
 	    (target->kind != TARGET_OFFSETS || checkpoint_get(&target->offsets, partition) >= 0);
+}
+
+bool
+target_adds(const struct target *target, const struct checkpoint *saved, int32_t partition)
+{
+	if (target->only_back || checkpoint_holds(saved, partition) || !target_chooses(target, partition))
+		return false;
+	return target->partition >= 0 || selection_has(saved->selection, partition);
 }
 
 static int
@@ -64,8 +73,10 @@ parse_position(struct target *target, const char *text)
 static int
 assign_offset(struct target *target, int64_t offset, const struct checkpoint *saved)
 {
+	if (target->partition >= 0)
+		return checkpoint_set(&target->offsets, target->partition, offset) == 0 ? TOOL_DONE : TOOL_INTERNAL;
 	for (int32_t i = 0; i < saved->count; i++) {
-		if (!checkpoint_holds(saved, i) || !target_names(target, i))
+		if (!checkpoint_holds(saved, i))
 			continue;
 		if (!checkpoint_is_empty(&target->offsets)) {
 			tool_say("an offset needs one partition; write %s/N, or a position such as 0:17,1:250", saved->topic);
@@ -143,15 +154,22 @@ refuse_partition(const struct checkpoint *saved, int32_t partition)
 static int
 check_partitions(const struct target *target, const struct checkpoint *saved)
 {
-	if (target->partition >= 0 && !checkpoint_holds(saved, target->partition))
+	int32_t end = MAX(MAX(saved->count, target->offsets.count), target->partition + 1);
+	bool has_run = false, has_move = false;
+
+	if (target->only_back && target->partition >= 0 && !checkpoint_holds(saved, target->partition))
 		return refuse_partition(saved, target->partition);
-	for (int32_t i = 0; i < target->offsets.count && !target->only_back; i++)
-		if (target_chooses(target, i) && !checkpoint_holds(saved, i))
+	for (int32_t i = 0; i < end; i++) {
+		bool is_held = checkpoint_holds(saved, i), can_move = is_held || target_adds(target, saved, i);
+
+		if (!can_move && !target->only_back && target->kind == TARGET_OFFSETS && target_chooses(target, i))
 			return refuse_partition(saved, i);
-	for (int32_t i = 0; i < saved->count; i++)
-		if (target_chooses(target, i) && checkpoint_holds(saved, i))
-			return TOOL_DONE;
-	if (target->partition >= 0)
+		has_run |= is_held;
+		has_move |= can_move && target_chooses(target, i);
+	}
+	if (has_run && has_move)
+		return TOOL_DONE;
+	if (has_run && target->partition >= 0)
 		tool_say("the position does not list %s/%d; check the partition", saved->topic, target->partition);
 	else
 		tool_say("%s has none of the chosen partitions; check the path, and that its reader has run", saved->path);

@@ -23,5 +23,7 @@ void target_free(struct target *target);
 bool target_names(const struct target *target, int32_t partition);
 /* May the partition move, if it has a position? */
 bool target_chooses(const struct target *target, int32_t partition);
+/* Does the partition, if it exists, get its first position? One that the job does not select must be named as TOPIC/N. */
+bool target_adds(const struct target *target, const struct checkpoint *saved, int32_t partition);
 
 #endif
