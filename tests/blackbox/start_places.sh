@@ -63,13 +63,13 @@ a_start_from_the_end_applies_only_to_a_new_checkpoint() {
 	stop_broker
 }
 
-# The time stands for "--since now" at a restart.
 since_skips_no_record_of_an_added_partition() {
+	shift_clock $((-3 * 3600))
 	start_broker
 	prints '' consume --checkpoint pos
 	add_partition
 	seq 3 | logbroker produce t/1
-	prints '1 2 3' consume --checkpoint pos --since +1h
+	prints '1 2 3' consume --checkpoint pos --since 1h
 	stop_broker
 }
 
@@ -124,6 +124,7 @@ a_running_follower_notices_the_loss_in_an_added_partition() {
 
 # a_start_at_the_end_has_a_fingerprint OPTION...: the last record needs a second FETCH.
 a_start_at_the_end_has_a_fingerprint() {
+	shift_clock $((-3 * 3600))
 	start_broker
 	seq -f %05000g 50 | logbroker produce t
 	prints '' consume --checkpoint pos "$@"
@@ -232,7 +233,7 @@ check a_first_start_begins_at_the_log_start
 check a_running_follower_notices_the_loss_in_an_added_partition --from earliest
 check a_running_follower_notices_the_loss_in_an_added_partition --checkpoint pos --since 1h
 check a_start_at_the_end_has_a_fingerprint --from latest
-check a_start_at_the_end_has_a_fingerprint --since +1h
+check a_start_at_the_end_has_a_fingerprint --since 1h
 check a_follower_without_a_checkpoint_notices_another_log
 check a_linked_checkpoint_outlives_a_deploy
 if [ $EUID -eq 0 ]; then
