@@ -207,7 +207,8 @@ has_row_soon() {
 
 is_half_gone() {
 	logbroker clients --summary -o jsonl orders | tee row.err |
-	    jq -es "map(select(.reader == \"$1\")) | length == 1 and all(.gone and .partitions == 2 and .lag >= 4 * $batch)" >/dev/null
+	    jq -es "map(select(.reader == \"$1\")) | length == 1 and
+	    all(.gone and .partitions == 2 and .lag >= 4 * $batch)" >/dev/null
 }
 
 expect_rows() {

@@ -119,7 +119,8 @@ export class Broker {
 	}
 
 	async restartWorkers() {
-		await promisify(execFile)(`${build}/logbroker`, ["restart-worker", "--control", `${this.directory}/control`, "--all"]);
+		await promisify(execFile)(`${build}/logbroker`,
+			["restart-worker", "--control", `${this.directory}/control`, "--all"]);
 	}
 
 	/** @param {string} topic */

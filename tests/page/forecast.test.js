@@ -46,7 +46,8 @@ for (const [name, cause, total, advice, state] of [
 	["a lack of memory blames no topic for its size", "memory", 920, "Affected topic: small.", "open"],
 ]) {
 	test(name, () => {
-		const status = { not_well: [], ready: true, data_free_bytes: 2 ** 20, workers: [], restart_pending: [], connections: {} };
+		const status = { not_well: [], ready: true, data_free_bytes: 2 ** 20, workers: [], restart_pending: [],
+			connections: {} };
 		const history = { written_ms: 0, data_total_bytes: total - 5 + 2 ** 20 };
 		const snapshot = { status, history, logs: [{ writes_refused: cause }] };
 		const big = { name: "big", size: 900, shown: { text: "open", tone: "good" } };
@@ -66,7 +67,8 @@ test("an error in broker.ini is a warning", () => {
 });
 
 test("a full second disk is not blamed on data_dir", () => {
-	const status = { not_well: [], ready: true, data_free_bytes: 72 * 2 ** 30, workers: [], restart_pending: [], connections: {} };
+	const status = { not_well: [], ready: true, data_free_bytes: 72 * 2 ** 30, workers: [], restart_pending: [],
+		connections: {} };
 	const history = { written_ms: 0, data_total_bytes: 100 * 2 ** 30 };
 	const snapshot = { status, history, logs: [{ writes_refused: "space" }] };
 	const topics = [{ name: "linked", size: 5, shown: { tone: "bad" } }];

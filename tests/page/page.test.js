@@ -126,7 +126,8 @@ describe("the live page", { concurrency: 6 }, () => {
 		const edits = { "healthz": () => "ok\n", "status.json": (body) => body.replace('"serving"', '"starting"') };
 		await withPage(await startProxy(test, broker, edits), {}, async (page) => {
 			await see(page, "#workers tbody", "down (starting)");
-			assert.equal(await page.textContent("#sentence"), "Serving, but worker 0 is not serving at the moment (starting).");
+			assert.equal(await page.textContent("#sentence"),
+				"Serving, but worker 0 is not serving at the moment (starting).");
 			delete edits["status.json"];
 			await broker.install("logworker", "/bin/false");
 			await see(page, "#workers tbody", "old program");
