@@ -1,6 +1,6 @@
 # The continuous backup and its restore.
 test_scripts += %D%/writer.sh %D%/restore.sh %D%/positions.sh %D%/folders.sh %D%/mishaps.sh %D%/losses.sh %D%/advice.sh
-test_scripts += %D%/overdue.sh %D%/repeat.sh %D%/return.sh %D%/stop.sh
+test_scripts += %D%/overdue.sh %D%/repeat.sh %D%/return.sh %D%/successor.sh %D%/stop.sh
 EXTRA_DIST += %D%/hanging/rclone %D%/kit.sh %D%/remote.sh %D%/sftp.sh %D%/s3.sh
 
 test_helpers += %D%/reports.so

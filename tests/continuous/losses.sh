@@ -181,7 +181,7 @@ a_new_folder_that_has_lost_a_piece_gets_no_point() {
 	has_status 1 has_point 2
 }
 
-a_time_in_a_missing_piece_gives_a_warning() {
+a_time_in_a_missing_piece_gives_status_7() {
 	local lost
 	start_broker
 	put 1 5
@@ -191,8 +191,9 @@ a_time_in_a_missing_piece_gives_a_warning() {
 	lost=$(grep -vxF "$(pieces | sed -n 1p)" <(pieces))
 	back_up
 	xargs rm <<<"$lost"
-	restores 1 5 --at "$(time_of "$lost")"
-	said 'piece 2 .* is missing'
+	restore 7 --at "$(time_of "$lost")"
+	holds 1 5
+	said 'piece 2 .* is gone'
 }
 
 a_broken_folder_stays_if_its_successor_lacks_a_log() {
@@ -224,7 +225,7 @@ check_if can_obey_modes 'root cannot give up its rights' a_folder_expires_while_
     records_that_a_trim_removes_during_an_outage_are_named
 check a_repaired_log_does_not_wait_for_unreadable_positions
 check a_new_folder_that_has_lost_a_piece_gets_no_point
-check a_time_in_a_missing_piece_gives_a_warning
+check a_time_in_a_missing_piece_gives_status_7
 check a_broken_folder_stays_if_its_successor_lacks_a_log
 check records_after_a_gap_keep_their_offsets
 check a_log_with_dropped_records_is_backed_up

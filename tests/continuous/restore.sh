@@ -93,20 +93,6 @@ at_takes_a_printed_time_or_a_piece() {
 	[ ! -e restored/t-0 ]
 }
 
-an_old_newest_point_gives_a_warning() {
-	start_broker
-	shift_clock $((-2 * hour - minute))
-	back_up
-	restore 0
-	said 'warning: the newest point of dest is 2 hours old'
-	restore 0 --at now
-	has_status 1 said 'hours old'
-	shift_clock $((-hour))
-	back_up
-	restore 0
-	has_status 1 said 'hours old'
-}
-
 list_shows_the_runs_of_points() {
 	local folder
 	write_three_points
@@ -133,15 +119,18 @@ restore_and_list_write_json() {
 	logbroker restore --list -o jsonl dest | diff - <(jq -c '.[]' out)
 }
 
-a_torn_last_piece_is_left_out_with_a_warning() {
+a_torn_last_piece_is_left_out_with_status_7() {
 	local size
 	write_three_points
 	for size in -1 100 3 0; do
 		truncate -s $size "${points[2]}"
-		restores 1 15
+		restore 7
+		holds 1 15
 		said "${points[2]##*/}"
 		said "restored the point of $(time_of "${points[1]}")"
 	done
+	restore 7 --at now
+	restores 1 15 --at "$(time_of "${points[1]}")"
 }
 
 a_faulty_earlier_piece_fails_and_names_the_latest_time_that_works() {
@@ -226,10 +215,9 @@ check records_and_segments_keep_their_times
 check a_rebuilt_index_is_sent_anew
 check at_undoes_a_mistaken_trim
 check at_takes_a_printed_time_or_a_piece
-check an_old_newest_point_gives_a_warning
 check list_shows_the_runs_of_points
 check_if has_jq 'jq is missing' restore_and_list_write_json
-check a_torn_last_piece_is_left_out_with_a_warning
+check a_torn_last_piece_is_left_out_with_status_7
 check a_faulty_earlier_piece_fails_and_names_the_latest_time_that_works
 check an_unfinished_first_copy_is_restored_with_status_7
 check stray_files_in_the_destination_are_ignored

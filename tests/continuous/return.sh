@@ -32,12 +32,12 @@ the_guard_passes_a_log_without_asking_the_destination() {
 	guard 8 root data
 }
 
-the_guard_names_the_backup_with_the_newest_complete_point() {
+the_guard_names_the_backup_with_the_newest_point() {
 	local name
 	mkdir root
 	start_broker
 	put 1 5
-	for name in b c a unfinished late; do
+	for name in late b c a unfinished; do
 		rm -rf state
 		dest=root/$name back_up
 	done
@@ -50,32 +50,30 @@ the_guard_names_the_backup_with_the_newest_complete_point() {
 	rm root/broken/*/*/000000001-*
 	exits 0 backup root/nightly
 	guard 8
-	[ "$(cut -d ' ' -f 1 out | xargs)" = 'a c b broken late unfinished nightly' ]
+	[ "$(cut -d ' ' -f 1 out | xargs)" = 'a c b late broken unfinished nightly' ]
 	grep -qx "a  $(time_of "$(printf '%s\n' root/a/*/*/* | tail -n 1)")" out
 	grep -qx 'unfinished  unfinished' out
 	said "restore 'a'"
 	guard 8 root/b
 	said "restore '.'"
 	guard 8 root/unfinished
-	said 'no backup there has a complete point'
+	said 'no backup there has a usable point'
 }
 
 # The writer of "second" can never read its consumer, so all its points are late.
-the_guard_warns_if_another_backup_has_a_newer_point() {
+the_guard_and_the_restore_prefer_a_newer_point_that_is_late() {
 	mkdir root
 	start_broker
 	put 1 5
 	dest=root/first back_up
-	guard 8
-	has_status 1 said warning
 	rm -r state
 	put 6 10
 	dest=root/second launch_writer --checkpoint missing
 	logs 'late: '
 	stop_writer 7
 	guard 8
-	said "restore 'first'"
-	said "warning: 'second' has a newer point, of $(time_of "$(printf '%s\n' root/second/*/*/* | tail -n 1)")"
+	said "restore 'second', .* $(time_of "$(printf '%s\n' root/second/*/*/* | tail -n 1)")"
+	dest=root/first restore 8
 }
 
 the_guard_fails_if_it_cannot_tell() {
@@ -199,13 +197,13 @@ a_corrected_checkpoint_fetches_no_record_again() {
 	back_up --checkpoint var/job
 	back_up --checkpoint var/job
 	[ "$1" = whole ] || truncate -s -1 "$(last_piece)"
-	exits 0 restore --positions wanted.positions dest wanted
+	exits "$2" restore --positions wanted.positions dest wanted
 	mv out wanted.out
 	restore 2 --checkpoint var/jo
 	pieces | xargs truncate -s 0
 	exits 2 restore --checkpoint var/jobs dest restored
 	rm -r var
-	exits 0 restore --checkpoint var/job --positions positions dest restored
+	exits "$2" restore --checkpoint var/job --positions positions dest restored
 	said 'the writer noted: .*symbolic link'
 	diff wanted.out out
 	diff -r wanted restored
@@ -356,8 +354,8 @@ the_guard_takes_no_option_of_a_restore() {
 
 check the_guard_passes_a_first_start_and_creates_nothing
 check the_guard_passes_a_log_without_asking_the_destination
-check the_guard_names_the_backup_with_the_newest_complete_point
-check the_guard_warns_if_another_backup_has_a_newer_point
+check the_guard_names_the_backup_with_the_newest_point
+check the_guard_and_the_restore_prefer_a_newer_point_that_is_late
 check the_guard_fails_if_it_cannot_tell
 check the_guard_takes_only_a_partition_for_a_log
 check the_guard_follows_a_link_and_fails_if_its_disk_is_away
@@ -368,8 +366,8 @@ check checkpoint_creates_a_lost_directory
 check checkpoint_names_the_consumers_that_it_leaves_out
 check checkpoint_refuses_a_running_consumer
 check checkpoint_refuses_a_directory_that_the_backup_lacks
-check a_corrected_checkpoint_fetches_no_record_again whole
-check a_corrected_checkpoint_fetches_no_record_again torn
+check a_corrected_checkpoint_fetches_no_record_again whole 0
+check a_corrected_checkpoint_fetches_no_record_again torn 7
 for damage in 'flip t-0/*.log 50' 'truncate -s 100 t-0/*.log' 'rm t-0/manifest' 'flip backup.list 30' 'flip ./*.point 30'; do
 	check damaged_records_of_a_refused_restore_are_fetched_again "$damage"
 done

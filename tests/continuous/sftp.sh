@@ -68,7 +68,8 @@ a_torn_encrypted_piece_is_left_out() {
 	write_two_encrypted_points
 	for size in -1 0; do
 		truncate -s $size "$(last_piece)"
-		restores 1 15
+		restore 7
+		holds 1 15
 		said torn
 	done
 }

@@ -226,9 +226,9 @@ class Site:
     def read_restored(self) -> list[str]:
         return self.run("logbroker", "dump", "--framing", "lines", "restored/t-0").split()
 
-    def expect_records(self, restore: Program, count: int | None = None) -> None:
-        """The restore succeeds with the first `count` records, or with all."""
-        expect_status(restore.finish(), 0)
+    def expect_records(self, restore: Program, count: int | None = None, status: int = 0) -> None:
+        """The restore has the first `count` records, or all."""
+        expect_status(restore.finish(), status)
         restored, wanted = self.read_restored(), self.records[:count]
         assert restored == wanted, f"restored {len(restored)} records, which are not the {len(wanted)} wanted ones"
 

@@ -8,6 +8,7 @@ tests/faults/wallclock.so and tests/continuous/reports.so. PATTERN selects rows 
 import fnmatch
 import json
 import re
+import shutil
 import sys
 import time
 from collections.abc import Callable
@@ -16,7 +17,8 @@ from functools import partial
 
 sys.dont_write_bytecode = True
 from store import BUSY, DENIED, NOT_FOUND, Cut, Fault, LostAnswer, Request  # noqa: E402
-from store_kit import OTHER_PASSWORD, TOP, Program, Site, expect_status, finish, list_children, open_site, passes  # noqa: E402
+from store_kit import OTHER_PASSWORD, PASSWORD, TOP, Program, Site  # noqa: E402
+from store_kit import expect_status, finish, list_children, open_site, passes  # noqa: E402
 from store_sftp import serve_sftp  # noqa: E402
 
 PLAIN, CRYPT, BOTH = ["plain"], ["crypt"], ["plain", "crypt"]
@@ -302,7 +304,7 @@ def a_cut_download_is_no_damage(site: Site, fault: tuple[int, Cut]) -> None:
 def a_torn_last_piece_is_left_out(site: Site, size: int) -> None:
     site.store.shorten(store_backup(site, 2, LARGE)[-1], size)
     restore = site.launch_restore()
-    site.expect_records(restore, LARGE)
+    site.expect_records(restore, LARGE, status=7)
     assert restore.said("torn")
 
 
@@ -326,7 +328,7 @@ def an_alias_of_crypt_tells_a_passing_cut_from_damage(site: Site, is_torn: bool)
     with site.store.lock:
         site.store.choose_fault = cut_first_call
         restore = site.launch_restore()
-    site.expect_records(restore, 100 if is_torn else 200)
+    site.expect_records(restore, 100 if is_torn else 200, status=7 if is_torn else 0)
 
 
 @row(CRYPT)
@@ -439,6 +441,31 @@ def a_restore_adapts_to_ten_logins(site: Site) -> None:
     site.expect_exact_restore()
     print(f"| {pieces} pieces over SFTP with ten logins: {time.monotonic() - began:.0f} s, {relay.refused} logins refused")
     assert relay.refused <= 15, "rclone pauses for up to two seconds after each refused login"
+
+
+# ---- a newer backup ----
+
+
+@row(CRYPT, same_password=PASSWORD, changed_password=OTHER_PASSWORD)
+def a_restore_names_a_newer_backup(site: Site, password: str) -> None:
+    site.dest += "first"
+    store_backup(site, 1)
+    shutil.rmtree(site.home / "state")
+    start_writer(site, 1, 10, "newer").kill()
+    set_crypt(site, password=password)
+    site.run("rclone", "copy", "--s3-no-check-bucket", "newer", "secret:second")
+    set_crypt(site, password=PASSWORD)
+    restore = site.launch_restore()
+    expect_status(restore.finish(), 8)
+    assert restore.said("restore rclone:secret:second instead")
+
+
+@row(PLAIN, forbidden=(DENIED, 0), failing=(BUSY, 4))
+def a_restore_needs_no_right_to_list_its_neighbours_but_an_answer(site: Site, case: tuple[Fault, int]) -> None:
+    fault, status = case
+    store_backup(site, 1)
+    site.store.choose_fault = lambda request: None if request.key.startswith(TOP.rstrip("/")) else fault
+    expect_status(site.launch_restore().finish(), status)
 
 
 # ---- the guard ----

@@ -21,8 +21,7 @@ enum { UNFINISHED = -1, SINGLE_COPY = -2 };
 
 struct found {
 	char name[NAME_MAX + 1];
-	int64_t time_ms;	/* of its newest complete point, UNFINISHED or SINGLE_COPY */
-	int64_t any_ms;		/* of its last point of any kind, or -1 */
+	int64_t time_ms;	/* of its newest point, UNFINISHED or SINGLE_COPY */
 };
 
 struct search {
@@ -67,7 +66,7 @@ look_for_log(const char *data_dir, bool *has_log)
 /* ---- the destinations ---- */
 
 static int
-add_backup(struct search *s, const char *name, int64_t time_ms, int64_t any_ms)
+add_backup(struct search *s, const char *name, int64_t time_ms)
 {
 	struct found *found;
 
@@ -77,7 +76,6 @@ add_backup(struct search *s, const char *name, int64_t time_ms, int64_t any_ms)
 	}
 	found = &s->backups[s->count++];
 	found->time_ms = time_ms;
-	found->any_ms = any_ms;
 	snprintf(found->name, sizeof(found->name), "%s", name);
 	tool_mask_controls(found->name);
 	return TOOL_DONE;
@@ -90,7 +88,7 @@ inspect_directory(struct search *s, const char *name)
 	const struct remote_path path = remote_join_path(&s->root, name, "");
 	struct remote remote = s->root;
 	struct labels folders = { 0 };
-	int64_t time_ms = SINGLE_COPY, any_ms = -1;
+	int64_t time_ms = SINGLE_COPY;
 	int result;
 
 	remote.name = path.text;
@@ -100,9 +98,9 @@ inspect_directory(struct search *s, const char *name)
 	if (result == TOOL_REFUSED && remote.flag != NULL && *name != '\0')
 		return TOOL_DONE;
 	if (result == TOOL_DONE && folders.count > 0)
-		result = points_find_newest(&remote, &folders, &time_ms, &any_ms);
+		result = points_find_newest(&remote, &folders, &time_ms);
 	if (result == TOOL_DONE && (folders.count > 0 || remote_is_single_copy(&remote)))
-		result = add_backup(s, *name == '\0' ? "." : name, time_ms, any_ms);
+		result = add_backup(s, *name == '\0' ? "." : name, time_ms);
 	free(folders.items);
 	return result;
 }
@@ -188,16 +186,6 @@ compare_newest_first(const void *a, const void *b)
 	return strcmp(x->name, y->name);
 }
 
-/* A writer that could never read a --checkpoint has only late points, although they have all records. */
-static void
-warn_of_newer_points(const struct search *s, int64_t time_ms)
-{
-	for (const struct found *b = s->backups; b < s->backups + s->count; b++)
-		if (b->any_ms > time_ms)
-			tool_say("warning: '%s' has a newer point, of %s, which is late or follows a missing piece; run logbroker "
-			    "restore --list on it before you choose", b->name, label_format_time(b->any_ms).text);
-}
-
 static int
 report_backups(struct search *s, const char *data_dir)
 {
@@ -211,14 +199,11 @@ report_backups(struct search *s, const char *data_dir)
 	}
 	fflush(stdout);
 	tool_say("%s has no log, but %s has a backup; an empty broker would give out its offsets again", data_dir, s->root.name);
-	if (newest->time_ms >= 0) {
-		tool_say("restore '%s', which has the newest complete point, of %s", newest->name,
-		    label_format_time(newest->time_ms).text);
-		warn_of_newer_points(s, newest->time_ms);
-	} else {
-		tool_say("no backup there has a complete point; if it is encrypted, name the crypt remote. Otherwise restore what "
+	if (newest->time_ms >= 0)
+		tool_say("restore '%s', which has the newest point, of %s", newest->name, label_format_time(newest->time_ms).text);
+	else
+		tool_say("no backup there has a usable point; if it is encrypted, name the crypt remote. Otherwise restore what "
 		    "it has, or move it away to begin anew");
-	}
 	return TOOL_RANGE;
 }
 

@@ -142,14 +142,10 @@ keep_history(struct labels *pieces, const struct label *last)
 }
 
 /* `gap` follows the chosen point, so its predecessor exists. */
-static void
-warn_of_gap(const struct points_plan *plan, int64_t gap, int64_t at_ms)
+static int64_t
+get_time_before(const struct labels *pieces, int64_t gap)
 {
-	const struct labels *pieces = &plan->pieces;
-
-	if (pieces->items[array_seek(pieces->items, pieces->count, sizeof(struct label), gap) - 1].time_ms <= at_ms)
-		tool_say("piece %" PRId64 " of the folder %s is missing, and may have been a point closer to --at", gap,
-		    label_format(&plan->folder).text);
+	return pieces->items[array_seek(pieces->items, pieces->count, sizeof(struct label), gap) - 1].time_ms;
 }
 
 int
@@ -161,7 +157,7 @@ points_choose(const struct remote *remote, const struct labels *folders, const s
 	int64_t highest, needed, gap;
 
 	plan->pieces.count = 0;
-	plan->missing = 0;
+	plan->missing = plan->missing_later = 0;
 	for (size_t i = folders->count; result == TOOL_DONE && i > 0 && (wish->at_ms != -1 || !label_is_point(&best)); i--)
 		if (wish->limit_folder == 0 || folders->items[i - 1].number <= wish->limit_folder)
 			result = search_folder(remote, &folders->items[i - 1], wish, plan, &best);
@@ -173,31 +169,28 @@ points_choose(const struct remote *remote, const struct labels *folders, const s
 	if (!is_named && (find_twins(&plan->pieces, 1) <= needed || find_twins(folders, plan->folder.number) != INT64_MAX))
 		return report_writers(remote, folders, plan->folder.number);
 	gap = find_gap(&plan->pieces);
-	if (wish->at_ms > best.time_ms && gap > best.number && gap < highest)
-		warn_of_gap(plan, gap, wish->at_ms);
+	if (wish->at_ms > best.time_ms && gap > best.number && gap < highest && get_time_before(&plan->pieces, gap) <= wish->at_ms)
+		plan->missing_later = gap;
 	plan->ends_folder = best.number == highest;
 	plan->missing = gap < needed ? gap : keep_history(&plan->pieces, &best);
 	return TOOL_DONE;
 }
 
 int
-points_find_newest(const struct remote *remote, const struct labels *folders, int64_t *time_ms, int64_t *any_ms)
+points_find_newest(const struct remote *remote, const struct labels *folders, int64_t *time_ms)
 {
 	struct labels pieces = { 0 };
 	int result = TOOL_DONE;
 
-	*time_ms = *any_ms = -1;
+	*time_ms = -1;
 	for (size_t i = folders->count; i > 0 && result == TOOL_DONE && *time_ms == -1; i--) {
 		int64_t gap;
 
 		result = remote_list_known(remote, &folders->items[i - 1], &pieces);
 		gap = find_gap(&pieces);
 		for (size_t k = 0; k < pieces.count && pieces.items[k].number < gap; k++)
-			if (pieces.items[k].kind == LABEL_POINT)
+			if (label_is_point(&pieces.items[k]))
 				*time_ms = pieces.items[k].time_ms;
-		for (size_t k = pieces.count; k > 0 && *any_ms == -1; k--)
-			if (label_is_point(&pieces.items[k - 1]))
-				*any_ms = pieces.items[k - 1].time_ms;
 	}
 	free(pieces.items);
 	return result;

@@ -16,6 +16,7 @@ struct points_plan {
 	struct label folder;
 	struct labels pieces;	/* from the first to the chosen one; empty if nothing fits the wish */
 	int64_t missing;	/* the number of a missing piece, which spoils the plan; 0: none */
+	int64_t missing_later;	/* the number of a missing piece that may have been a point closer to the wish; 0: none */
 	bool ends_folder;	/* no piece follows the chosen one */
 };
 
@@ -23,11 +24,8 @@ struct points_plan {
 int points_choose(const struct remote *remote, const struct labels *folders, const struct points_wish *wish,
     struct points_plan *plan);
 
-/*
- * Sets *time_ms to the time of the last point that is complete and lacks no earlier piece, and *any_ms to that of the last point
- * of any kind. Each is -1 if there is none.
- */
-int points_find_newest(const struct remote *remote, const struct labels *folders, int64_t *time_ms, int64_t *any_ms);
+/* Sets *time_ms to the time of the last point, complete or late, that lacks no earlier piece, or to -1. */
+int points_find_newest(const struct remote *remote, const struct labels *folders, int64_t *time_ms);
 
 /* Prints a line for each run of points that are alike. */
 int points_print(const struct remote *remote, const struct labels *folders, enum options_output form);

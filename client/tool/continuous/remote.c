@@ -14,8 +14,6 @@
 #include "common/number.h"
 #include "worker/storage/file.h"
 
-#define RCLONE_PREFIX "rclone:"
-
 enum { NAME_BYTES_MAX = PATH_MAX - 512, COPY_BYTES = 32 * 1024, TRIES = 3 };
 
 struct remote_path
@@ -67,10 +65,10 @@ remote_is_single_copy(const struct remote *remote)
 int
 remote_init(struct remote *remote, const char *name)
 {
-	bool uses_rclone = strncmp(name, RCLONE_PREFIX, strlen(RCLONE_PREFIX)) == 0;
+	bool uses_rclone = strncmp(name, REMOTE_RCLONE_PREFIX, strlen(REMOTE_RCLONE_PREFIX)) == 0;
 	enum rclone_outcome outcome;
 
-	*remote = (struct remote){ .name = name, .rclone = uses_rclone ? name + strlen(RCLONE_PREFIX) : NULL };
+	*remote = (struct remote){ .name = name, .rclone = uses_rclone ? name + strlen(REMOTE_RCLONE_PREFIX) : NULL };
 	if (*name == '\0' || strlen(name) > NAME_BYTES_MAX) {
 		tool_say("DEST is empty or too long; name a directory, or rclone:REMOTE:PATH");
 		return TOOL_USAGE;

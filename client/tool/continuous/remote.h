@@ -9,6 +9,8 @@
 #include "client/tool/backup/folder.h"
 #include "client/tool/continuous/label.h"
 
+#define REMOTE_RCLONE_PREFIX "rclone:"
+
 struct remote {
 	const char *name;	/* as the user wrote it */
 	const char *rclone;	/* its part REMOTE:PATH; NULL: a directory */

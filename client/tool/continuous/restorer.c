@@ -15,13 +15,14 @@
 #include "client/tool/continuous/points.h"
 #include "client/tool/continuous/positions.h"
 #include "client/tool/continuous/rebuild.h"
+#include "client/tool/continuous/successor.h"
 #include "client/tool/continuous/trouble.h"
 #include "client/tool/verb.h"
 #include "common/clock.h"
 
 #define SCRATCH_NAME "pieces"
 
-enum { BATCH_BYTES = 256 << 20, PROGRESS_LINE_S = 10, HOUR_MS = 3600 * 1000, OLD_POINT_HOURS = 2 };
+enum { BATCH_BYTES = 256 << 20, PROGRESS_LINE_S = 10 };
 
 struct restorer {
 	const struct options *options;
@@ -30,6 +31,8 @@ struct restorer {
 	struct labels folders;
 	struct points_wish wish;
 	struct points_plan plan;
+	struct label torn;	/* the last piece, if it was left out */
+	struct successors successors;
 	struct staging staging;
 	struct folder positions, batch;
 	struct pack_reader reader;
@@ -203,6 +206,7 @@ skip_torn_piece(struct restorer *r)
 	if (pack_read(&r->reader, r->batch.fd, label_format(last).text, NULL, NULL) == 0 || !is_damage(errno))
 		return TOOL_DONE;
 	tool_say("the last piece, %s, is torn or damaged, and is left out", label_format(last).text);
+	r->torn = *last;
 	r->wish.limit_folder = r->plan.folder.number;
 	r->wish.limit_piece = last->number;
 	return choose_point(r);
@@ -357,10 +361,16 @@ keep_records(struct restorer *r)
 static int
 fill_stage(struct restorer *r)
 {
-	int result = rebuild_is_kept(&r->rebuild, label_format(get_last_piece(r)).text) ? TOOL_DONE : skip_torn_piece(r);
+	int result = TOOL_DONE;
 
+	if (r->options->at == NULL)
+		result = successor_search(&r->successors, &r->remote, &r->plan, &r->staging.stage);
+	if (result == TOOL_DONE && !rebuild_is_kept(&r->rebuild, label_format(get_last_piece(r)).text))
+		result = skip_torn_piece(r);
 	if (result == TOOL_DONE)
 		result = build_logs(r);
+	if (result == TOOL_DONE)
+		result = successor_check_logs(&r->successors, &r->remote, &r->rebuild);
 	if (result == TOOL_DONE) {
 		result = check_saved_positions(r);
 		if (result != TOOL_DONE)
@@ -403,15 +413,17 @@ report_positions(const struct restorer *r)
 	}
 }
 
-/* A running writer sends a point each hour. */
-static void
-warn_of_old_point(const struct restorer *r)
+/* Returns true if a later point would have been restored, but for a faulty piece. */
+static bool
+report_lost_piece(const struct restorer *r)
 {
-	int64_t age_ms = clock_wall_ms() - get_last_piece(r)->time_ms;
-
-	if (r->options->at == NULL && age_ms > (int64_t)OLD_POINT_HOURS * HOUR_MS)
-		tool_say("warning: the newest point of %s is %" PRId64 " hours old; if the broker ran after that, check whether "
-		    "a newer destination has replaced this one", r->remote.name, age_ms / HOUR_MS);
+	if (r->torn.number > 0)
+		tool_say("the later records up to %s are missing, because their piece is torn or damaged",
+		    label_format_time(r->torn.time_ms).text);
+	if (r->plan.missing_later > 0)
+		tool_say("later records may be missing: piece %" PRId64 " of the folder %s is gone, and may have been a point "
+		    "closer to --at", r->plan.missing_later, label_format(&r->plan.folder).text);
+	return r->torn.number > 0 || r->plan.missing_later > 0;
 }
 
 static int
@@ -431,7 +443,8 @@ report_result(const struct restorer *r)
 	}
 	report_positions(r);
 	tool_say("restored the point of %s", label_format_time(last->time_ms).text);
-	warn_of_old_point(r);
+	if (report_lost_piece(r))
+		result = TOOL_PARTLY;
 	if (last->kind == LABEL_POINT)
 		return result;
 	tool_say("its late parts are older or missing, so a position may be beyond a partition's end; "
@@ -479,6 +492,7 @@ run_restorer(const struct options *options)
 		result = list_folders(&r);
 	if (result == TOOL_DONE)
 		result = options->list ? points_print(&r.remote, &r.folders, options->output) : restore_point(&r);
+	successor_free(&r.successors);
 	catalog_free(&r.catalog);
 	rebuild_free(&r.rebuild);
 	pack_free_reader(&r.reader);
