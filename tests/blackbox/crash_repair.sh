@@ -235,6 +235,9 @@ one_command_opens_the_copy_of_a_running_broker() {
 	kill_broker
 	rm -r data
 	mv copy data
+	has_status 6 logbroker verify data >verify.out
+	[ "$(grep -c 'logbroker repair' verify.out)" -eq 4 ]
+	[ "$(grep -c '; if this is a copy of a running broker, run logbroker repair --drop-journal' verify.out)" -eq 4 ]
 	start_broker
 	[ "$(grep -c 'stays closed: .* copied data_dir from a running broker' broker.err)" -eq 2 ]
 	run_printed_repair 6

@@ -26,6 +26,7 @@ report_file(struct examine *e, struct finding *finding, const char *name)
 	finding->in_backup = e->in_backup;
 	finding->plain = e->record_format == RECORD_PLAIN;
 	finding->repairing = e->repairing;
+	finding->has_stranded = e->journaled.lost_end > 0;
 	e->findings[finding_weight(finding->kind)]++;
 	e->misplaced |= finding->kind == FINDING_MISNAMED || finding->kind == FINDING_OVERLAP || finding->kind == FINDING_BEYOND;
 	e->found(e->found_with, finding);

@@ -228,6 +228,8 @@ say_journaled(const struct finding *f, char *to)
 
 	say(to, "offsets %" PRId64 " to %" PRId64 " %s from %s", f->offset, f->other - 1,
 	    f->kind == FINDING_SAVED ? "were copied to a .cut file" : action, f->why);
+	if (f->kind == FINDING_STRANDED)
+		say(to, ", but the records before them are missing");
 }
 
 static const char restore[] =
@@ -238,6 +240,9 @@ static const char restore_only[] =
 static const char store_anew[] = "the broker rebuilds it";
 static const char restore_or_accept[] =
     "stop the broker, then restore the file from a backup or accept the loss with logbroker repair --apply";
+static const char accept_or_drop_journal[] =
+    "if this is a copy of a running broker, run logbroker repair --drop-journal --apply on its data directory. Otherwise restore "
+    "the segment from a backup, or accept the loss with logbroker repair --apply, which saves the journal's records in a .cut file";
 static const char move_away[] = "the broker ignores it; move it elsewhere";
 static const char keep_aside[] = "the broker ignores it; move it elsewhere, where logbroker dump can salvage its records";
 
@@ -302,9 +307,7 @@ static const struct {
 	[FINDING_CONTINUED] = { "continued", FINDING_NOTE, say_continued, "rewind any consumer that has read further", NULL },
 	[FINDING_JOURNALED] = { "journaled", FINDING_NOTE, say_journaled, "start the broker, or run logbroker repair --apply", NULL },
 	[FINDING_REPLAYED] = { "replayed", FINDING_NOTE, say_journaled, "", NULL },
-	[FINDING_STRANDED] = { "journaled", FINDING_NOTE, say_journaled,
-	    "that needs the records before them; without those, logbroker repair --apply saves them in a .cut file. "
-	    "If this is a copy of a running broker, run logbroker repair --drop-journal --apply on its data directory instead", NULL },
+	[FINDING_STRANDED] = { "journaled", FINDING_NOTE, say_journaled, accept_or_drop_journal, NULL },
 	[FINDING_SAVED] = { "journaled", FINDING_NOTE, say_journaled,
 	    "the log lacks these acknowledged records; read them with logbroker dump before you delete that file", NULL },
 };
@@ -373,6 +376,8 @@ finding_remedy(const struct finding *finding)
 		return "";
 	if (finding->dropping && can_drop && kinds[finding->kind].remedy == restore)
 		return "only a backup can bring these records back";
+	if (finding->has_stranded && !finding->repairing && kinds[finding->kind].remedy == restore_or_accept)
+		return accept_or_drop_journal;
 	if (finding->shortened || kinds[finding->kind].remedy == restore_or_accept)
 		return finding->repairing ? "only a backup can bring these records back" : restore_or_accept;
 	if (finding->last && kinds[finding->kind].remedy == restore)

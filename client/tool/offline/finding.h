@@ -76,6 +76,7 @@ struct finding {
 	bool last;		/* in the last segment, where the broker's next start reads it */
 	bool at_least;		/* `records` comes from the recovery point, and more may have followed it */
 	bool shortened;		/* at the end of a sealed segment that has lost bytes */
+	bool has_stranded;	/* a journal has records of this log that need lost ones */
 	bool in_backup, repairing;	/* see struct examine */
 	int error;
 	const char *why;	/* an entry is foreign, or an index not believed; or the name of a journal or .cut file */
