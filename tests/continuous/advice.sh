@@ -7,11 +7,13 @@ set -u
 . "$(dirname "$0")/kit.sh"
 stand_ins=$(realpath "$(dirname "$0")/hanging")
 
-a_single_copy_warns_of_a_name_that_looks_remote() {
+a_single_copy_refuses_a_name_that_looks_remote() {
 	start_broker
 	put 1 5
-	exits 0 backup rclone:vault:first
-	said 'is a directory on this machine'
+	exits 2 backup rclone:vault:first
+	said 'only backup --continuous reaches another machine'
+	[ ! -e rclone:vault:first ]
+	exits 0 backup ./rclone:vault:first
 	dest=rclone:vault:first restores 1 5
 }
 
@@ -77,7 +79,7 @@ a_hanging_upload_does_not_outlast_the_stop() {
 	problems_are stopped unreachable
 }
 
-check a_single_copy_warns_of_a_name_that_looks_remote
+check a_single_copy_refuses_a_name_that_looks_remote
 check_if can_obey_modes 'root cannot give up its rights' an_unreadable_configuration_makes_the_backup_late \
     an_unreadable_data_directory_is_named_in_the_status
 check a_file_server_may_show_its_snapshots

@@ -30,9 +30,11 @@ is_continuous(const struct options *options)
 int
 verb_backup(const struct options *options)
 {
-	if (!options->continuous && remote_has_host(options->operands[0]))
-		tool_say("warning: %s is a directory on this machine; only backup --continuous reaches another one, with rclone",
-		    options->operands[0]);
+	if (!options->continuous && remote_has_host(options->operands[0])) {
+		tool_say("%s: only backup --continuous reaches another machine, with rclone. For a local directory of that name, "
+		    "begin with ./", options->operands[0]);
+		return TOOL_USAGE;
+	}
 	return options->continuous ? verb_backup_continuous(options) : verb_backup_single(options);
 }
 
