@@ -495,9 +495,40 @@ def the_guard_finds_a_backup_whose_names_rclone_hides(site: Site, case: tuple[st
     assert guard.said(f"filename_encryption = {written}")
 
 
+NAMINGS = {"obfuscate": {"filename_encryption": "obfuscate"},
+           "base64": {"filename_encryption": "standard", "filename_encoding": "base64"},
+           "base32768": {"filename_encryption": "standard", "filename_encoding": "base32768"}}
+
+
+def store_named_backup(site: Site, naming: dict[str, str]) -> None:
+    site.dest += "mine"  # in base32768, "first" has a character that rclone turns into a control character
+    set_crypt(site, **naming)
+    store_backup(site, 1)
+
+
+@row(CRYPT, **NAMINGS)
+def the_guard_finds_a_backup_with_any_naming(site: Site, naming: dict[str, str]) -> None:
+    store_named_backup(site, naming)
+    for encryption in "off", "standard":
+        set_crypt(site, filename_encryption=encryption, filename_encoding="base32")
+        guard = site.launch_guard("rclone:secret:")
+        expect_status(guard.finish(), 8)
+        assert all(guard.said(f"{key} = {value}") for key, value in naming.items())
+
+
+@row(CRYPT, **NAMINGS)
+def the_guard_notices_a_wrong_password_with_any_naming(site: Site, naming: dict[str, str]) -> None:
+    store_named_backup(site, naming)
+    set_crypt(site, password=OTHER_PASSWORD)
+    guard = site.launch_guard("rclone:secret:")
+    expect_status(guard.finish(), 2)
+    assert guard.said("check the password")
+
+
 @row(CRYPT)
 def the_guard_fails_only_for_names_that_it_cannot_decrypt(site: Site) -> None:
     site.store.put_object(f"{TOP}photos/cat", b"cat")
+    site.store.put_object(f"{TOP}2026.photos/cat", b"cat")
     set_crypt(site, filename_encryption="standard")
     site.run("rclone", "rcat", "--s3-no-check-bucket", "secret:letters/bank", text="letter")
     expect_status(site.launch_guard().finish(), 0)

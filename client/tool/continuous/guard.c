@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,21 @@
 
 enum { UNFINISHED = -1, SINGLE_COPY = -2 };
 
+/*
+ * The ways in which a crypt remote can store names. "off" is the last, because it shows the stored names. rclone 1.73 ignores a flag
+ * that has its default value, so those values have a capital letter.
+ */
+static const struct naming {
+	const char *encryption, *encoding;
+	const char *settings;	/* for rclone.conf */
+} namings[] = {
+	{ "Standard", "Base32", "filename_encryption = standard, filename_encoding = base32" },
+	{ "Standard", "base64", "filename_encryption = standard, filename_encoding = base64" },
+	{ "Standard", "base32768", "filename_encryption = standard, filename_encoding = base32768" },
+	{ "obfuscate", "Base32", "filename_encryption = obfuscate" },
+	{ "off", "Base32", "filename_encryption = off" },
+};
+
 struct found {
 	char name[NAME_MAX + 1];
 	int64_t time_ms;	/* of its newest point, UNFINISHED or SINGLE_COPY */
@@ -29,6 +45,7 @@ struct search {
 	struct found *backups;
 	size_t count, capacity;
 	size_t names, encrypted_names;	/* of the directories that the last search has seen in the root */
+	bool has_scrambled_folder;	/* in the last search */
 };
 
 /* ---- the data directory ---- */
@@ -81,6 +98,13 @@ add_backup(struct search *s, const char *name, int64_t time_ms)
 	return TOOL_DONE;
 }
 
+/* obfuscate puts a number before a name. It replaces digits with digits and letters with letters, and keeps the punctuation. */
+static bool
+is_scrambled_folder(const char *name)
+{
+	return fnmatch("+([0-9]).+([0-9])-+([0-9])[A-Za-z]+([0-9]).[0-9][0-9][0-9][A-Za-z]-????????", name, FNM_EXTMATCH) == 0;
+}
+
 /* The name "" is the root itself. */
 static int
 inspect_directory(struct search *s, const char *name)
@@ -88,15 +112,17 @@ inspect_directory(struct search *s, const char *name)
 	const struct remote_path path = remote_join_path(&s->root, name, "");
 	struct remote remote = s->root;
 	struct labels folders = { 0 };
+	/* Another setting also shows the directories of other users. They may be forbidden, or get a name that leads nowhere. */
+	bool may_be_foreign = remote.flags != NULL && *name != '\0';
 	int64_t time_ms = SINGLE_COPY;
 	int result;
 
 	remote.name = path.text;
 	remote.rclone = s->root.rclone == NULL ? NULL : path.text;
-	result = remote_list_known(&remote, NULL, &folders);
-	/* Another setting also shows the directories of other users, in a shared bucket. */
-	if (result == TOOL_REFUSED && remote.flag != NULL && *name != '\0')
+	result = may_be_foreign ? remote_list(&remote, NULL, &folders) : remote_list_known(&remote, NULL, &folders);
+	if (result == TOOL_REFUSED && may_be_foreign)
 		return TOOL_DONE;
+	s->has_scrambled_folder |= is_scrambled_folder(folders.other.text);
 	if (result == TOOL_DONE && folders.count > 0)
 		result = points_find_newest(&remote, &folders, &time_ms);
 	if (result == TOOL_DONE && (folders.count > 0 || remote_is_single_copy(&remote)))
@@ -105,13 +131,35 @@ inspect_directory(struct search *s, const char *name)
 	return result;
 }
 
-/* crypt writes blocks of 16 bytes in base32. */
+/* crypt writes blocks of 128 bits, with `bits` in each character. */
+static bool
+has_whole_blocks(const char *name, const char *alphabet, size_t bits)
+{
+	size_t length = strspn(name, alphabet), blocks = length * bits / 128;
+
+	return name[length] == '\0' && length == howmany(blocks * 128, bits);
+}
+
+/* base32768 has no character of ASCII, and needs nine for a block. */
+static bool
+is_base32768(const char *name)
+{
+	size_t characters = 0;
+
+	for (const unsigned char *p = (const unsigned char *)name; *p != '\0'; p++) {
+		if (*p < 0x80)
+			return false;
+		if (*p >= 0xc0)
+			characters++;
+	}
+	return characters == howmany(characters * 15 / 128 * 128, 15);
+}
+
 static bool
 looks_encrypted(const char *name)
 {
-	size_t length = strspn(name, "0123456789abcdefghijklmnopqrstuv"), blocks = length * 5 / 128;
-
-	return name[length] == '\0' && length == howmany(blocks * 128, 5);
+	return has_whole_blocks(name, "0123456789abcdefghijklmnopqrstuv", 5) || is_base32768(name) ||
+	    has_whole_blocks(name, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_", 6);
 }
 
 static int
@@ -132,45 +180,47 @@ search_root(struct search *s)
 	int result;
 
 	s->names = s->encrypted_names = 0;
+	s->has_scrambled_folder = false;
 	result = remote_visit_directories(&s->root, inspect_subdirectory, s);
 	return result == TOOL_DONE ? inspect_directory(s, "") : result;
 }
 
-/* The flag makes rclone act as if the remote had this filename_encryption. */
+/* The flags make rclone act as if the remote had this naming. */
 static int
-search_with_setting(struct search *s, const char *setting, const char *flag)
+search_with_naming(struct search *s, const struct naming *naming)
 {
+	char encryption[64], encoding[64];
+	const char *const flags[REMOTE_FLAGS] = { encryption, encoding, "--crypt-directory-name-encryption=true" };
 	int result;
 
-	s->root.flag = flag;
+	snprintf(encryption, sizeof(encryption), "--crypt-filename-encryption=%s", naming->encryption);
+	snprintf(encoding, sizeof(encoding), "--crypt-filename-encoding=%s", naming->encoding);
+	s->root.flags = flags;
 	tool_mute(true);
 	result = search_root(s);
 	tool_mute(false);
-	s->root.flag = NULL;
-	/* The setting changes the root's path too. That path may be missing or forbidden, although the server works. */
+	s->root.flags = NULL;
+	/* The naming changes the root's path too. That path may be missing or forbidden, although the server works. */
 	if (s->names == 0 && (result == TOOL_USAGE || result == TOOL_REFUSED))
 		return inspect_directory(s, "");
 	if (result != TOOL_DONE)
-		tool_say("cannot list %s with %s: %s", s->root.name, flag, rclone_explain());
+		tool_say("cannot list %s with %s: %s", s->root.name, naming->settings, rclone_explain());
 	else if (s->count > 0)
-		tool_say("rclone hides a backup in %s; to restore it, first give the crypt remote the line "
-		    "\"filename_encryption = %s\"", s->root.name, setting);
+		tool_say("rclone hides a backup in %s; to restore it, first give the crypt remote the settings that wrote it: %s, "
+		    "and no directory_name_encryption", s->root.name, naming->settings);
 	return result;
 }
 
-/*
- * A crypt remote silently leaves out the names that do not fit its settings. rclone 1.73 ignores a flag that has its default
- * value, so "Standard" has a capital letter.
- */
+/* A crypt remote silently leaves out the names that do not fit its settings. */
 static int
 search_hidden_names(struct search *s)
 {
 	size_t shown = s->names;
-	int result = search_with_setting(s, "standard", "--crypt-filename-encryption=Standard");
+	int result = TOOL_DONE;
 
-	if (result == TOOL_DONE && s->count == 0)
-		result = search_with_setting(s, "off", "--crypt-filename-encryption=off");
-	if (result != TOOL_DONE || s->count > 0 || s->encrypted_names <= shown)
+	for (size_t i = 0; result == TOOL_DONE && s->count == 0 && i < sizeof(namings) / sizeof(namings[0]); i++)
+		result = search_with_naming(s, &namings[i]);
+	if (result != TOOL_DONE || s->count > 0 || (s->encrypted_names <= shown && !s->has_scrambled_folder))
 		return result;
 	tool_say("rclone cannot decrypt some names in %s; check the password of the crypt remote", s->root.name);
 	return TOOL_USAGE;

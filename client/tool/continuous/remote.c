@@ -164,10 +164,13 @@ add_line(struct scanning s, char *line)
 static enum rclone_outcome
 run_listing(const struct remote *remote, const char *format, const char *scope, const char *path, FILE *output)
 {
-	const char *arguments[] = { remote->flag, "lsf", format, scope, "--", path, NULL };
+	const char *arguments[] = { [REMOTE_FLAGS] = "lsf", format, scope, "--", path, NULL };
+	size_t first = remote->flags != NULL ? 0 : REMOTE_FLAGS;
 
+	for (size_t i = first; i < REMOTE_FLAGS; i++)
+		arguments[i] = remote->flags[i];
 	for (int i = 1;; i++) {
-		enum rclone_outcome outcome = rclone_run(remote->flag != NULL ? arguments : &arguments[1], NULL, output);
+		enum rclone_outcome outcome = rclone_run(&arguments[first], NULL, output);
 
 		if (outcome == RCLONE_DONE || !remote->retries || i == TRIES || ftruncate(fileno(output), 0) == -1)
 			return outcome;

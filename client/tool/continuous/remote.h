@@ -11,10 +11,12 @@
 
 #define REMOTE_RCLONE_PREFIX "rclone:"
 
+enum { REMOTE_FLAGS = 3 };
+
 struct remote {
 	const char *name;	/* as the user wrote it */
 	const char *rclone;	/* its part REMOTE:PATH; NULL: a directory */
-	const char *flag;	/* a further one for rclone's listings, or NULL */
+	const char *const *flags;	/* REMOTE_FLAGS further ones for rclone's listings, or NULL */
 	bool retries;		/* a failed listing; the writer does not, because it has its rounds */
 };
 
