@@ -90,7 +90,7 @@ run_restore() {
 	status=$?
 	case $status in
 	0) ;;
-	7) say 'This point lacks something. Before you go on, see status 7 under "If the restore fails" in logbroker-backup(7).' ;;
+	7) say 'The restore lacks something. Before you go on, see status 7 under "If the restore fails" in logbroker-backup(7).' ;;
 	9) say 'Run "docker compose stop", and repeat the restore.'; exit 9 ;;
 	*) say 'Nothing is restored. See "The way back" in logbroker-containers(7).'; exit $status ;;
 	esac
