@@ -249,6 +249,17 @@ one_command_opens_the_copy_of_a_running_broker() {
 	stop_broker
 }
 
+verify_fails_if_the_link_to_a_partition_leads_nowhere() {
+	configure 'a b'
+	start_broker
+	stop_broker
+	rm -r data/a-0
+	ln -s ../unmounted/a-0 data
+	has_status 1 logbroker verify data >verify.out 2>verify.err
+	grep -q 'data/a-0: cannot be opened' verify.err
+	grep -q 'data/b-0: ok' verify.out
+}
+
 a_trim_leaves_nothing_in_the_journal_of_an_earlier_broker() {
 	cut_power
 	configure 'A a b'
@@ -319,6 +330,7 @@ check one_command_releases_the_journal_of_a_deleted_topic b
 check one_command_releases_the_journal_of_a_deleted_topic 'a b'
 check dropping_the_journal_keeps_the_records_that_fit
 check one_command_opens_the_copy_of_a_running_broker
+check verify_fails_if_the_link_to_a_partition_leads_nowhere
 check a_trim_fails_while_the_journal_of_a_deleted_topic_has_copies
 check a_trim_leaves_nothing_in_the_journal_of_an_earlier_broker
 check a_worker_does_not_keep_the_journals_of_others

@@ -94,8 +94,12 @@ note_entry(struct offline *offline, struct content *content, int dir_fd, const c
 {
 	struct stat st;
 
-	if (fstatat(dir_fd, name, &st, 0) == -1)
-		return 0;	/* a link that leads nowhere, or gone */
+	if (fstatat(dir_fd, name, &st, 0) == -1) {
+		/* A link may lead to a disk that is not mounted. Its partition must not pass as checked. */
+		bool is_lost_partition = topics_parse_directory(name) >= 0 && fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0;
+
+		return is_lost_partition ? add_partition(offline, name) : 0;
+	}
 	if (S_ISDIR(st.st_mode) && topics_parse_directory(name) >= 0) {
 		content->logs = content->logs || holds_segment(dir_fd, name);
 		return add_partition(offline, name);
