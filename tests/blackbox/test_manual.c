@@ -796,7 +796,7 @@ run_tool_examples(const char *name, const char *restored)
 {
 	static const char prompt[] = "\n.Bd -literal -offset 2n\n$ ";
 	const struct stand_in stand_ins[] = { { "/var/lib/logbroker", broker.data_dir }, { "/backup/logbroker", "backup" },
-		{ "/run/logbroker/broker.sock", broker.unix_path }, { "/srv/restored", restored },
+		{ "/run/logbroker/broker.sock", broker.unix_path }, { "/srv/restored", restored }, { "--from 4700", "--from 0" },
 		{ "/var/log/events.log", "events.log" }, { "follow --checkpoint /srv/job/pos", "follow -n 5 --checkpoint rotated" },
 		{ "/srv/job/", "" }, { "--linger 5s", "--linger 10ms" }, { NULL, NULL } };
 	char *page = read_page(name);
