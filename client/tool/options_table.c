@@ -377,6 +377,8 @@ set_keep(struct options *options, const char *value)
 
 	if (units_parse_time(value, UNITS_REQUIRED, &us) != 0 || us < UNITS_SECONDS)
 		return "must be a time with a unit, from 1s on, such as 12h or 30d";
+	if (strcasecmp(value + strspn(value, "0123456789. "), "m") == 0)
+		return "could mean minutes or months; write min for minutes, or 30d for each month";
 	options->keep_ms = us / UNITS_MILLISECONDS;
 	return NULL;
 }

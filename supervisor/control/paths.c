@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "supervisor/control/answer.h"
 #include "supervisor/status/counters.h"
@@ -62,6 +63,7 @@ paths_answer(struct status *status, const char *config, uint32_t config_sum, str
 	status_collect(status, &view);
 	put_path(&page, "config", realpath(config, absolute));
 	page_print(&page, "sum_of_config %" PRIu32 "\n", config_sum);
+	put_path(&page, "working_dir", getcwd(absolute, sizeof(absolute)));
 	put_path(&page, "data_dir", status->data_dir);
 	if (fstat(status->data_descriptor, &lock) == 0)
 		page_print(&page, "lock_inode %ju\nlock_modified %jd.%09ld\n", (uintmax_t)lock.st_ino,

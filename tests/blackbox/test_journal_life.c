@@ -1,6 +1,8 @@
 /* A broker's journal through stops, replacements, crashes and a failing disk. */
 #include <fcntl.h>
 #include <glob.h>
+#include <signal.h>
+#include <stdlib.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -16,6 +18,7 @@ static struct broker_config config = { .topics = "a = 1\nb = 1\n", .log = "segme
 static int64_t end;	/* of each log */
 static int64_t start;
 static size_t record_bytes = sizeof(end);
+static int64_t least_journaled = 1;	/* records of each log */
 static int fd;
 
 static size_t
@@ -43,7 +46,7 @@ visit_journaled(bool lose)
 	for (size_t i = 0; i < set.run_count; i++) {
 		const struct journal_entry *run = &set.runs[i].entry;
 
-		if (run->end_offset < end || replay_judge(data_fd, run) != REPLAY_PRESENT)
+		if (run->end_offset < end || run->offset > end - least_journaled || replay_judge(data_fd, run) != REPLAY_PRESENT)
 			continue;
 		snprintf(path, sizeof(path), "%s/%s/%020lld.log", broker.data_dir, run->name, (long long)run->base);
 		ck_assert(!lose || truncate(path, run->position) == 0);
@@ -215,7 +218,7 @@ END_TEST
 
 /* Returns false if this machine cannot mount a small file system. */
 static bool
-cut_power_and_fill_disk(void)
+start_journaled_on_small_disk(void)
 {
 	config.log = "segment_bytes = 64KiB\n";
 	record_bytes = JOURNAL_BLOCK_BYTES;
@@ -228,10 +231,15 @@ cut_power_and_fill_disk(void)
 	session_launch();
 	fd = session_connect();
 	produce_until_journaled();
+	return true;
+}
+
+static void
+cut_power_and_fill_disk(void)
+{
 	cut_power();
 	/* A start removes the unused second journal. Without another link, that would free enough space for the replay. */
 	admin_run(&broker, "mkdir data/links; ln data/*.journal* data/links; ! cat /dev/zero >data/ballast");
-	return true;
 }
 
 static bool
@@ -256,8 +264,9 @@ write_again_and_stop(void)
 
 START_TEST(a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space)
 {
-	if (!cut_power_and_fill_disk())
+	if (!start_journaled_on_small_disk())
 		return;
+	cut_power_and_fill_disk();
 	fd = session_reopen(&config);
 	check_records();
 	ck_assert_int_eq(wire_produce_one(fd, "a", 0, WIRE_FORCED, "x", 1, NULL), WIRE_STORAGE_FAILURE);
@@ -274,8 +283,9 @@ END_TEST
 
 START_TEST(a_backup_names_the_records_that_only_the_journal_has)
 {
-	if (!cut_power_and_fill_disk())
+	if (!start_journaled_on_small_disk())
 		return;
+	cut_power_and_fill_disk();
 	fd = session_reopen(&config);
 	admin_run(&broker,
 	    "logbroker backup copy 2>err || status=$?; test $status = 7; grep 'a-0: .* only the broker.s journal' err");
@@ -284,10 +294,50 @@ START_TEST(a_backup_names_the_records_that_only_the_journal_has)
 }
 END_TEST
 
+/* Runs the continuous backup until it logs `pattern`, and then sends it the signal. */
+static void
+run_writer(const char *pattern, const char *signal_name, int status)
+{
+	char command[TEXT_BYTES];
+
+	snprintf(command, sizeof(command), ": >err; logbroker backup --continuous --state state --every 50ms dest 2>err & "
+	    "until grep -q '%s' err || ! kill -0 $!; do sleep 0.05; done; kill -%s $! || :; status=0; wait $! || status=$?; "
+	    "cat err; test $status = %d; grep '%s' err", pattern, signal_name, status, pattern);
+	admin_run(&broker, command);
+}
+
+/* With `_i` 1, the backup has copied the journaled records before the power cut. */
+START_TEST(a_continuous_backup_waits_for_the_records_that_only_the_journal_has)
+{
+	const char *with_zstd = getenv("WITH_ZSTD");
+	char command[TEXT_BYTES];
+
+	if (with_zstd != NULL && strcmp(with_zstd, "no") == 0) {
+		unit_skip("built without libzstd");
+		return;
+	}
+	least_journaled = 2;	/* the start of the first record fits into the segment's last page */
+	if (!start_journaled_on_small_disk())
+		return;
+	ck_assert_int_eq(kill(broker.pid, SIGCONT), 0);	/* the worker stays frozen */
+	if (_i == 1)
+		run_writer("is up to date", "KILL", 128 + SIGKILL);
+	cut_power_and_fill_disk();
+	fd = session_reopen(&config);
+	run_writer("late: .* only in a worker journal", "TERM", 7);
+	admin_run(&broker, "rm data/ballast");
+	run_writer("is up to date, in the folder 000001", "TERM", 0);
+	snprintf(command, sizeof(command), "logbroker restore dest restored | grep 'a/0: start 0, end %lld,'", (long long)end);
+	admin_run(&broker, command);
+	write_again_and_stop();
+}
+END_TEST
+
 START_TEST(retention_frees_the_space_that_a_replay_needs)
 {
-	if (!cut_power_and_fill_disk())
+	if (!start_journaled_on_small_disk())
 		return;
+	cut_power_and_fill_disk();
 	config.log = "segment_bytes = 64KiB\nretention_bytes = 80KiB\n";
 	fd = session_reopen(&config);
 	start = end - 1;
@@ -328,8 +378,9 @@ END_TEST
 
 START_TEST(a_trim_frees_the_space_that_a_replay_needs)
 {
-	if (!cut_power_and_fill_disk())
+	if (!start_journaled_on_small_disk())
 		return;
+	cut_power_and_fill_disk();
 	fd = session_reopen(&config);
 	admin_run(&broker, "logbroker trim a --all --apply");
 	ck_assert_int_eq(wire_log_start(fd, "a", 0), end);
@@ -353,6 +404,7 @@ main(void)
 	tcase_add_loop_test(tests, a_worker_reads_the_journal_of_another_only_if_partitions_have_moved, 0, 2);
 	tcase_add_test(tests, a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space);
 	tcase_add_test(tests, a_backup_names_the_records_that_only_the_journal_has);
+	tcase_add_loop_test(tests, a_continuous_backup_waits_for_the_records_that_only_the_journal_has, 0, 2);
 	tcase_add_test(tests, retention_frees_the_space_that_a_replay_needs);
 	tcase_add_test(tests, a_trim_leaves_no_copy_in_the_journal);
 	tcase_add_test(tests, replay_brings_no_trimmed_record_back);

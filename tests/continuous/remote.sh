@@ -65,34 +65,78 @@ an_encrypted_copy_needs_its_password() {
 	exits 8 backup --continuous --state new "$dest"
 }
 
-a_changed_password_begins_a_folder_and_keeps_the_old_one() {
-	local old
-	start_both
-	write_two_encrypted_points
-	old=$(basename "$(last_piece)" .bin)
-	put 26 30
-	RCLONE_CONFIG_SECRET_PASSWORD=$(rclone obscure changed)
-	export RCLONE_CONFIG_SECRET_PASSWORD
-	start_writer
-	logged_once 'cannot decrypt the folder'
-	await_folder 2
-	pass $((7 * day))
-	await_folder 3
-	stop_writer
-	restores 1 30
-	unset RCLONE_CONFIG_SECRET_PASSWORD
-	restores 1 25 --at "$old"
+set_password() {
+	sed -i --follow-symlinks "s/^password = .*/password = $(rclone obscure "$1")/" rclone.conf
 }
 
+has_ended_or_began_a_folder() {
+	move_monotonic 10	# an audit waits before it calls a piece lost
+	has_ended "$writer" || grep -q 'new folder' writer.err
+}
+
+# The file "before" describes the destination.
+refuses_the_password() {
+	await has_ended_or_began_a_folder
+	logged_once 'cannot decrypt the backup'
+	writer_exits 8
+	describe dest/ | diff before -
+}
+
+a_wrong_password_is_refused_until_it_is_corrected() {
+	start_both
+	write_two_encrypted_points
+	put 26 30
+	describe dest/ >before
+	set_password wrong
+	launch_writer
+	refuses_the_password
+	problems_are mismatch
+	set_password made-up
+	back_up
+	folders_are 1
+	restores 1 30
+}
+
+a_lost_piece_does_not_hide_a_wrong_password() {
+	start_both
+	write_two_encrypted_points
+	put 26 30
+	send_one_piece
+	truncate -s -1 "$(last_piece)"
+	describe dest/ >before
+	set_password wrong
+	launch_writer
+	refuses_the_password
+}
+
+# The file is in rclone's default place.
 a_running_writer_notices_an_edited_password() {
 	start_both
 	encrypt_destination
+	mkdir -p .config/rclone
+	ln -s "$PWD/rclone.conf" .config/rclone
+	launcher=(env -u RCLONE_CONFIG HOME="$PWD")
 	start_writer --every 1h
-	sed -i "s/^password = .*/password = $(rclone obscure edited)/" rclone.conf
+	describe dest/ >before
+	set_password edited
 	put 16 25
-	stop_writer
-	logged_once 'cannot decrypt the folder'
-	[ "$(pieces 1 | wc -l)" -eq 1 ]
+	kill "$writer"
+	refuses_the_password
+}
+
+# The check plays an edit just before an upload, by encrypting the last piece again.
+a_last_piece_with_a_wrong_password_begins_a_new_folder() {
+	local piece
+	start_both
+	write_two_encrypted_points
+	piece=$(last_piece)
+	piece=${piece#dest/}
+	rclone cat "secret:${piece%.bin}" >plain
+	set_password wrong
+	rclone copyto --no-check-dest plain "secret:${piece%.bin}"
+	set_password made-up
+	back_up
+	folders_are 1 2
 	restores 1 25
 }
 
@@ -155,12 +199,14 @@ rclone_dies_with_the_writer_and_the_upload_is_repeated() {
 remote_checks=(
 	records_and_positions_come_back_through_rclone
 	an_encrypted_copy_needs_its_password
+	a_wrong_password_is_refused_until_it_is_corrected
 	rclone_deletes_an_expired_folder
 	rclone_dies_with_the_writer_and_the_upload_is_repeated
 )
 # shellcheck disable=SC2034 # only the part s3 runs these, because each start of rclone is costly
 further_checks=(
 	the_writer_outlasts_an_outage_of_the_server
-	a_changed_password_begins_a_folder_and_keeps_the_old_one
+	a_lost_piece_does_not_hide_a_wrong_password
+	a_last_piece_with_a_wrong_password_begins_a_new_folder
 	a_running_writer_notices_an_edited_password
 )

@@ -55,10 +55,11 @@ variables_hide_no_piece_and_no_changed_password() {
 	encrypt_destination
 	send_one_piece
 	put 16 25
-	RCLONE_CONFIG_SECRET_PASSWORD=$(rclone obscure changed)
-	export RCLONE_CONFIG_SECRET_PASSWORD RCLONE_LOG_FILE=rclone.log
+	export RCLONE_LOG_FILE=rclone.log
+	describe dest/ >before
+	RCLONE_CONFIG_SECRET_PASSWORD=$(rclone obscure changed) launch_writer
+	refuses_the_password
 	back_up
-	logged_once 'cannot decrypt the folder'
 	RCLONE_PROGRESS=true RCLONE_EXCLUDE='000000001-*' restores 1 25
 }
 

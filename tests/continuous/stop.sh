@@ -148,6 +148,20 @@ run_and_crash() {
 	kill -CONT "$writer"
 }
 
+# Another broker has the port. The start takes the lock before it fails.
+a_failed_start_after_that_round_changes_nothing() {
+	stop_broker_and_await_its_round
+	sed -i "s|^listen = .*|listen = $address|" broker.ini
+	sed 's|^control = .*|control = off|; s|^data_dir = .*|data_dir = other|' broker.ini >other.ini
+	logsupervisor -f other.ini 2>other.err &
+	await grep -qs '^ready:' other.err
+	has_status 1 timeout 60 logsupervisor -f broker.ini 2>failed.err
+	grep -q 'in use' failed.err
+	[ data/lock -nt data/worker-0.stopped ]
+	stop_with_everything
+	restores 1 25
+}
+
 a_piece_that_is_lost_after_that_round_gives_status_7() {
 	stop_broker_and_await_its_round
 	rm "$(last_piece)"
@@ -269,7 +283,59 @@ the_old_directory_is_not_taken_for_the_new_one() {
 	stop_broker
 	thaw_and_stop_writer
 	writer_exits 7
-	has_logged 'data_dir in .*broker.ini has changed'
+	has_logged 'data_dir in .*broker.ini no longer leads to'
+}
+
+start_with_a_relative_path() {
+	sed -i 's|^data_dir = .*|data_dir = ../data|' broker.ini
+	mkdir -p home
+	exec env -C home logsupervisor -f ../broker.ini
+}
+
+# a_run_behind_a_retargeted_link_gives_status_7 SUPERVISOR: the writer is frozen, as if in a slow upload.
+a_run_behind_a_retargeted_link_gives_status_7() {
+	local supervisor=$1
+	mkdir old
+	ln -s old data
+	start_broker
+	start_writer --every 1h
+	put 1 5
+	kill -STOP "$writer"
+	stop_broker
+	cp -a old new
+	ln -sfn new data
+	start_broker
+	put 6 25
+	stop_broker
+	thaw_and_stop_writer
+	writer_exits 7
+	has_logged 'no longer leads to .*/old, so a broker may have run in another directory'
+	restores 1 5
+}
+
+another_spelling_of_data_dir_is_no_move() {
+	start_broker
+	start_writer --every 1h
+	put 1 5
+	ln -s data link
+	sed -i 's|^data_dir = .*|data_dir = link  ; the same directory|' broker.ini
+	stop_broker
+	stop_with_everything
+}
+
+start_behind_a_link() {
+	sed -i "s|^data_dir = .*|data_dir = $PWD/private/link|" broker.ini
+	exec logsupervisor "$@"
+}
+
+a_link_that_the_writer_never_sees_is_no_move() {
+	mkdir data private
+	ln -s ../data private/link
+	supervisor=start_behind_a_link start_broker
+	mv private hidden
+	start_writer --every 1h
+	stop_broker
+	stop_with_everything
 }
 
 an_early_edit_of_data_dir_costs_no_record() {
@@ -314,6 +380,52 @@ a_writer_that_starts_in_an_outage_finds_the_stopped_broker() {
 	mv away dest
 	stop_with_everything
 	restores 1 5
+}
+
+# ---- records that were removed first ----
+
+miss_the_records_6_to_35() {
+	start_broker
+	put 1 5
+	back_up
+	put 6 35
+	exits 0 trim --all --apply t
+}
+
+the_last_lines_count_the_missed_records_also_after_a_restart() {
+	local exception='except for 30 records that retention or trim removed first, the backup has all'
+	miss_the_records_6_to_35
+	send_one_piece
+	logged_once 'missed the offsets 5 to 34'
+	back_up
+	has_logged "stopped; $exception records up to .* the broker still runs"
+	start_writer
+	stop_broker
+	logs "the broker stopped at .* $exception its records"
+	stop_with_everything
+	has_logged "stopped; $exception records"
+}
+
+a_folder_that_replaces_a_broken_one_counts_the_missed_records() {
+	miss_the_records_6_to_35
+	truncate -s -1 "$(last_piece)"
+	back_up
+	folders_are 1 2
+	has_logged 'except for 30 records'
+}
+
+a_new_topic_counts_its_missed_records_but_a_first_copy_does_not() {
+	start_broker
+	put 1 15
+	exits 0 trim --all --apply t
+	back_up
+	has_logged 'stopped; the backup has all records'
+	stop_broker
+	topics+=$'\nv = 1' start_broker
+	put 1 7 v
+	exits 0 trim --all --apply v
+	back_up
+	has_logged 'except for 7 records'
 }
 
 # ---- logs without a valid marker ----
@@ -555,6 +667,7 @@ check a_change_after_that_round_gives_status_7 run_and_crash
 check a_change_after_that_round_gives_status_7 mv data moved
 check a_change_after_that_round_gives_status_7 mv data/u-0 moved
 check a_change_after_that_round_gives_status_7 replace_the_data_with_a_copy
+check a_failed_start_after_that_round_changes_nothing
 check a_held_lock_gives_status_7
 check a_piece_that_is_lost_before_the_last_round_is_replaced
 check a_piece_that_is_lost_before_that_round_is_replaced
@@ -564,9 +677,16 @@ check an_outage_only_delays_that_round
 check a_second_stop_gets_its_own_round
 check the_writer_follows_a_broker_to_another_directory
 check the_old_directory_is_not_taken_for_the_new_one
+check a_run_behind_a_retargeted_link_gives_status_7 logsupervisor
+check a_run_behind_a_retargeted_link_gives_status_7 start_with_a_relative_path
+check another_spelling_of_data_dir_is_no_move
+check a_link_that_the_writer_never_sees_is_no_move
 check an_early_edit_of_data_dir_costs_no_record
 check a_move_during_an_outage_is_noticed
 check a_writer_that_starts_in_an_outage_finds_the_stopped_broker
+check the_last_lines_count_the_missed_records_also_after_a_restart
+check a_folder_that_replaces_a_broken_one_counts_the_missed_records
+check a_new_topic_counts_its_missed_records_but_a_first_copy_does_not
 check a_stale_marker_makes_the_round_late
 check a_closed_partition_makes_the_round_late
 check a_new_topic_is_copied_with_its_settings

@@ -39,7 +39,7 @@ STOPS = 200
 SERIES_STOPS = 50
 TOPICS = {"kept": 3, "sized": 2, "aged": 1, "idle": 1}
 ACKS = {"written": 1, "forced": 2}
-LAST_LINE = re.compile(r"stopped; the backup has all records up to (\S+Z)"
+LAST_LINE = re.compile(r"stopped; (?:except for [^,]*, )?the backup has all records up to (\S+Z)"
                        r"(, when the broker stopped|; the broker still runs, so later records are not in the backup)?$", re.M)
 # A whole run must meet each of these, besides the events and the endings.
 FEATURES = [*ACKS, "file", "mapped", "one worker", "several workers", "rolls", "retention", "begun in the last round"]

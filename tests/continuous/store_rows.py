@@ -175,9 +175,10 @@ def the_status_tells_a_denied_key_from_an_absent_server(site: Site) -> None:
 def a_changed_password_is_noticed_with_a_log_file(site: Site) -> None:
     expect_status(start_writer(site).stop(), 0)
     site.environment |= {"RCLONE_LOG_FILE": "rclone.log", "RCLONE_CONFIG_SECRET_PASSWORD": OTHER_PASSWORD}
-    writer = start_writer(site)
-    expect_status(writer.stop(), 0)
-    assert writer.said("cannot decrypt the folder"), "the new password was not noticed"
+    writer = site.launch_writer()
+    expect_status(writer.finish(), 8)
+    assert writer.said("cannot decrypt the backup"), "the new password was not noticed"
+    del site.environment["RCLONE_CONFIG_SECRET_PASSWORD"]
     site.expect_exact_restore()
 
 

@@ -35,6 +35,7 @@ usage_errors_say_what_is_wrong_and_create_nothing() {
 		--every|backup --continuous --state state --every often dest
 		--keep|backup --continuous --state state --keep 7 dest
 		--keep|backup --continuous --state state --keep 999ms dest
+		months|backup --continuous --state state --keep 6m dest
 		--exclude|backup --continuous --state state --exclude t/0 dest
 		rclone:REMOTE:|backup --continuous --state state s3://bucket/path
 		rclone:REMOTE:|backup --continuous --state state host:path

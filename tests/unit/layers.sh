@@ -32,7 +32,7 @@ declare -A may_include=(
 	[client/tool]='client/shared/|logbroker.h'
 	[client/tool/offline]='worker/(storage|recovery)/|client/shared/|client/tool/(control|options|verb).h'
 	[client/tool/backup]='worker/(storage|recovery)/|client/shared/|client/tool/(control|options|verb).h'
-	[client/tool/continuous]='worker/(storage|recovery)/|client/shared/|'\
+	[client/tool/continuous]='worker/(storage|recovery)/|client/shared/|common/config/parser.h|'\
 'client/tool/(backup/|(control|options|verb|seek/holders).h)'
 	[client/tool/seek]='client/shared/|client/tool/(checkpoint|fingerprint|follower|options|selection|shares|verb).h'
 	[client/tool/bench]='logbroker.h|client/shared/|client/tool/(control|options|verb).h'

@@ -126,15 +126,39 @@ advance_mark(const struct inquiry *q)
 	return mark;
 }
 
-/* Names and sizes do not show a changed password. No restore could read a folder that has pieces with two. */
+/* Reads the start of the listed piece `i`, unless its upload is not confirmed. */
 static enum download_access
-probe_first_piece(const struct inquiry *q, const struct state *state)
+probe_piece(const struct inquiry *q, const struct state *state, size_t i)
 {
-	bool is_first_confirmed = q->series->last.number > 1 || !q->series->is_pending;
-
-	if (q->pieces.count == 0 || !is_first_confirmed)
+	if (i >= q->pieces.count || (q->series->is_pending && label_compare(&q->pieces.items[i], &q->series->last) == 0))
 		return DOWNLOAD_READABLE;
-	return download_probe(q->remote, &q->series->folder, &q->pieces.items[0], &state->directory);
+	return download_probe(q->remote, &q->series->folder, &q->pieces.items[i], &state->directory);
+}
+
+static bool
+is_undecryptable(const struct inquiry *q, const struct state *state, size_t i)
+{
+	return probe_piece(q, state, i) == DOWNLOAD_UNDECRYPTABLE;
+}
+
+/* Names and sizes do not show a changed password. No restore could read a folder that has pieces with two. */
+static void
+check_password(const struct audit *audit, const struct state *state, const struct inquiry *q, struct audit_verdict *verdict)
+{
+	size_t confirmed = q->pieces.count;
+
+	if (q->series->is_pending && verdict->has_last_piece)
+		confirmed--;
+	/* A short piece is undecryptable with any password, so one piece proves nothing after a loss. */
+	if (verdict->has_lost_piece) {
+		if (is_undecryptable(q, state, 1) && is_undecryptable(q, state, 0))
+			verdict->access = DOWNLOAD_UNDECRYPTABLE;
+		return;
+	}
+	verdict->access = probe_piece(q, state, 0);
+	/* The password is right. But the last uploads may have had a wrong one, before the writer noticed it. */
+	if (verdict->access == DOWNLOAD_READABLE && audit->checks_last_piece && confirmed > 1)
+		verdict->has_lost_piece = is_undecryptable(q, state, confirmed - 1);
 }
 
 static int
@@ -151,8 +175,8 @@ audit_series(struct audit *audit, const struct state *state, struct inquiry q, e
 	audit->has_own |= q.pieces.count > 0;
 	verdict->has_last_piece = label_find(&q.pieces, &q.series->last) != NULL;
 	verdict->recent = advance_mark(&q);
-	if (result == TOOL_DONE && scope == AUDIT_ALL && !verdict->has_lost_piece)
-		verdict->access = probe_first_piece(&q, state);
+	if (result == TOOL_DONE && scope == AUDIT_ALL)
+		check_password(audit, state, &q, verdict);
 	free(q.pieces.items);
 	return result;
 }

@@ -12,14 +12,15 @@ enum audit_scope {
 };
 
 struct audit_verdict {
-	bool has_lost_piece;	/* or one with the wrong size */
+	bool has_lost_piece;	/* or one with the wrong size or password */
 	bool has_last_piece;	/* even if its upload is not confirmed */
-	enum download_access access;
+	enum download_access access;	/* DOWNLOAD_UNDECRYPTABLE: rclone has another password than the folder */
 	struct series_mark recent;	/* for the next audit */
 };
 
-/* The owner zeroes a new one. */
+/* The owner sets the first member, and zeroes the rest. */
 struct audit {
+	bool checks_last_piece;		/* AUDIT_ALL also reads the start of each folder's last piece */
 	bool has_own;			/* the destination has a folder of this state */
 	struct label_text other;	/* the name of anything else there, or "" */
 	struct label foreign;		/* a piece or folder of another writer; number 0: none */

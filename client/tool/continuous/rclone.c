@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -110,10 +111,24 @@ rclone_open_buffer(void)
 int64_t
 rclone_date_config(void)
 {
-	const char *path = getenv("RCLONE_CONFIG");
-	struct stat st;
+	static const struct {
+		const char *variable, *rest;
+	} places[] = {
+		{ "RCLONE_CONFIG", "" },
+		{ "XDG_CONFIG_HOME", "/rclone/rclone.conf" },
+		{ "HOME", "/.config/rclone/rclone.conf" },
+		{ "HOME", "/.rclone.conf" },
+	};
 
-	return path != NULL && stat(path, &st) == 0 ? file_modified_ns(&st) : 0;
+	for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
+		const char *start = getenv(places[i].variable);
+		char path[PATH_MAX];
+		struct stat st;
+
+		if (start != NULL && snprintf(path, sizeof(path), "%s%s", start, places[i].rest) < PATH_MAX && stat(path, &st) == 0)
+			return file_modified_ns(&st);
+	}
+	return 0;
 }
 
 pid_t

@@ -32,7 +32,7 @@ const char *rclone_explain(void);
 /* Opens an empty file in memory. Returns NULL on failure, which rclone_explain describes. */
 FILE *rclone_open_buffer(void);
 
-/* Returns the modification time of the file that RCLONE_CONFIG names, in nanoseconds, or 0. */
+/* Returns the modification time of rclone's configuration file, in nanoseconds, or 0. */
 int64_t rclone_date_config(void);
 
 /* Like fork. The child dies with its parent, and a terminal's Ctrl-C does not reach it. */

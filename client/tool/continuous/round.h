@@ -34,7 +34,7 @@ struct round_census {
 
 struct round_census round_compare(const struct round *round, const struct series *series);
 
-/* The caller sets the first group of members, zeroes the rest, and frees `lacks`. */
+/* The caller sets the first group of members, zeroes the rest, and frees `lacks` and `missed`. */
 struct round_piece {
 	int64_t limit_bytes;
 	bool is_patient;	/* make no point while it must wait */
@@ -47,6 +47,7 @@ struct round_piece {
 	bool has_other_log;
 	enum label_kind kind;
 	char *lacks;		/* lines about the late partitions and positions */
+	char *missed;		/* lines about records that were removed before the backup got them */
 };
 
 /* Makes the folder's next piece pending, unless there is nothing to send. A failure leaves the state as it was. */

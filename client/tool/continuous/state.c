@@ -155,7 +155,7 @@ state_save(const struct state *state)
 	struct pack pack = { .folder = &state->directory, .temporary = STATE_NAME ".tmp" };
 
 	pack_put(&pack, &(struct pack_entry){ .kind = PACK_WRITER,
-		.numbers = { state_now_ms(state), state->good_wall_ms, state->destination_sum } });
+		.numbers = { state_now_ms(state), state->good_wall_ms, state->destination_sum, state->missed_records } });
 	pack_series(&state->current, &pack);
 	if (state->next.folder.number > 0)
 		pack_series(&state->next, &pack);
@@ -251,6 +251,7 @@ take_entry(void *context, const struct pack_entry *entry)
 		state->origin_ms = clock_now_ns() / CLOCK_NS_PER_MS - MAX(n[0], 0);
 		state->good_wall_ms = n[1];
 		state->destination_sum = (uint32_t)n[2];
+		state->missed_records = n[3];
 		return 0;
 	case PACK_SERIES:
 		return take_series(state->current.folder.number == 0 ? &state->current : &state->next, entry);

@@ -53,6 +53,7 @@ struct state {
 	int64_t origin_ms;		/* the monotonic clock at running time 0 */
 	int64_t good_wall_ms;		/* the start of the last round that left nothing unsent or late; -1: none */
 	uint32_t destination_sum;	/* of DEST as the user wrote it */
+	int64_t missed_records;		/* since the first copy: retention or trim removed them before a round got them */
 	struct series current, next;
 	struct retired *retired;
 	size_t retired_count, retired_capacity;

@@ -42,9 +42,23 @@ check_lock(const struct source *answer, struct timespec *modified)
 	return held ? STOPPED_LOCKED : STOPPED_CLEANLY;
 }
 
-/* Returns the start of the log, or -1 if the entry is stale. */
+/* A repair of a sealed segment leaves the marker valid, but changes these times. */
+static uint32_t
+sum_file_times(int log_fd)
+{
+	struct stat directory = { 0 }, manifest = { 0 };
+	int64_t times[2];
+
+	fstat(log_fd, &directory);
+	fstatat(log_fd, MANIFEST_NAME, &manifest, 0);
+	times[0] = file_modified_ns(&directory);
+	times[1] = file_modified_ns(&manifest);
+	return crc32c(times, sizeof(times));
+}
+
+/* Returns the start of the log, or -1 if the entry is stale. Adds the times of the log's files to *sum. */
 static int64_t
-check_entry(int data_fd, const struct stop_entry *entry)
+check_entry(int data_fd, const struct stop_entry *entry, uint32_t *sum)
 {
 	struct manifest manifest;
 	int64_t start = -1;
@@ -60,6 +74,7 @@ check_entry(int data_fd, const struct stop_entry *entry)
 			start = manifest.log_start;
 		manifest_free(&manifest);
 	}
+	*sum += sum_file_times(log_fd);
 	close(log_fd);
 	return start;
 }
@@ -67,7 +82,7 @@ check_entry(int data_fd, const struct stop_entry *entry)
 static int
 take_entry(struct reading *reading, int data_fd, const struct stop_entry *entry)
 {
-	int64_t start = check_entry(data_fd, entry);
+	int64_t start = check_entry(data_fd, entry, &reading->stamp->sum);
 	struct source_log *log;
 
 	if (start == -1)
@@ -143,11 +158,10 @@ list_logs(struct reading *reading)
 static uint32_t
 sum_source(const struct source *left)
 {
-	const struct timespec *lock = &left->lock_modified;
 	uint32_t sum = 0;
 
 	for (const struct source_log *log = left->logs; log < left->logs + left->count; log++) {
-		const int64_t numbers[] = { sum, lock->tv_sec, lock->tv_nsec, log->start, log->watermark };
+		const int64_t numbers[] = { sum, log->start, log->watermark };
 
 		sum = crc32c(numbers, sizeof(numbers));
 	}
@@ -173,6 +187,6 @@ stopped_read(const struct source *answer, struct source *left, struct stopped_st
 	/* A broker that has started meanwhile removes the markers. */
 	if (check_lock(answer, &afterwards) != STOPPED_CLEANLY || !source_has_lock_time(left, &afterwards))
 		return STOPPED_LOCKED;
-	stamp->sum = sum_source(left);
+	stamp->sum += sum_source(left);
 	return reading.valid > 0 ? STOPPED_CLEANLY : STOPPED_UNKNOWN;
 }

@@ -7,7 +7,7 @@
 /* Identifies one clean stop. */
 struct stopped_stamp {
 	int64_t wall_ns;	/* the time of the newest marker */
-	uint32_t sum;		/* changes with the lock's time, and with each log's ends */
+	uint32_t sum;		/* changes with each log's ends and files; a start that fails early keeps it */
 };
 
 enum stopped_result {

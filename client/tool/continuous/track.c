@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "worker/recovery/replay.h"
 #include "worker/storage/index_file.h"
 #include "worker/storage/segment.h"
 
@@ -373,9 +374,43 @@ pack_log(struct visit *v)
 	return result;
 }
 
+static enum track_result
+follow_log(struct visit *v)
+{
+	enum track_result result = compare_log(v);
+
+	return result == TRACK_GOOD && v->job != NULL ? pack_log(v) : result;
+}
+
+/* After a power cut, a broker without disk space serves records from a journal, and the segment lacks them. */
+static bool
+awaits_replay(const struct visit *v, struct track_data *data)
+{
+	if (!data->has_journals)
+		journal_set_read(&data->journals, data->folder->fd, NULL);
+	data->has_journals = true;
+	for (const struct journal_run *run = NULL; (run = journal_set_next(&data->journals, v->log->name, run)) != NULL;)
+		if (run->entry.offset <= v->track->at.end && replay_judge(data->folder->fd, &run->entry) == REPLAY_NEEDED)
+			return true;
+	return false;
+}
+
+/* The second attempt is for a replay that has ended after the first. */
+static enum track_result
+follow_or_wait(struct visit *v, struct track_data *data)
+{
+	enum track_result result = follow_log(v);
+
+	if (result != TRACK_OTHER_LOG && result != TRACK_DAMAGED)
+		return result;
+	if (awaits_replay(v, data))
+		return note_problem(v, TRACK_UNAVAILABLE, "its last records are only in a worker journal; see logbroker status");
+	return follow_log(v);
+}
+
 /* Retention may remove a segment after the manifest was read. So a failure counts only if the log start has stayed. */
 static enum track_result
-visit_log(struct visit *v, const struct folder *data)
+visit_log(struct visit *v, struct track_data *data)
 {
 	enum track_result result = TRACK_UNAVAILABLE;
 
@@ -383,7 +418,7 @@ visit_log(struct visit *v, const struct folder *data)
 		return note_problem(v, TRACK_UNAVAILABLE, "the partition is closed; see logbroker status and the broker's log");
 	if (block == NULL && (block = malloc(RECORD_MAX_BYTES)) == NULL)
 		return note_problem(v, TRACK_UNAVAILABLE, "out of memory");
-	v->dir_fd = openat(data->fd, v->log->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	v->dir_fd = openat(data->folder->fd, v->log->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (v->dir_fd == -1)
 		return note_unreadable(v, "its directory");
 	for (int64_t start = -1; result == TRACK_UNAVAILABLE; start = v->manifest.log_start) {
@@ -392,9 +427,7 @@ visit_log(struct visit *v, const struct folder *data)
 			return note_unreadable(v, "its manifest");
 		if (v->manifest.log_start == start)
 			break;
-		result = compare_log(v);
-		if (result == TRACK_GOOD && v->job != NULL)
-			result = pack_log(v);
+		result = follow_or_wait(v, data);
 	}
 	return result;
 }
@@ -422,7 +455,7 @@ measure_log(const struct visit *v)
 }
 
 enum track_result
-track_compare(const struct track *track, const struct source_log *log, const struct folder *data, int64_t *log_bytes)
+track_compare(const struct track *track, const struct source_log *log, struct track_data *data, int64_t *log_bytes)
 {
 	struct track unchanged = *track;
 	struct visit v = { .track = &unchanged, .log = log, .dir_fd = -1 };

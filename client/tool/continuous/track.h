@@ -9,6 +9,7 @@
 
 #include "client/tool/backup/source.h"
 #include "client/tool/continuous/pack.h"
+#include "worker/recovery/journal_set.h"
 
 /* The state stores the numbers in this order. */
 struct track_place {
@@ -29,20 +30,27 @@ struct track {
 enum track_result {
 	TRACK_GOOD,		/* the log continues the copy; after track_pack, the copy has reached its durable end */
 	TRACK_PIECE_FULL,
-	TRACK_UNAVAILABLE,	/* the log is closed or unreadable, or has missed its flush; that may pass */
+	TRACK_UNAVAILABLE,	/* the log is closed or unreadable, or awaits a flush or a replay; that may pass */
 	TRACK_DAMAGED,
 	TRACK_OTHER_LOG,	/* the log does not continue the copy */
 };
 
+/* The data directory, for one pass over its logs. The owner sets `folder`, zeroes the rest, and frees `journals`. */
+struct track_data {
+	const struct folder *folder;
+	struct journal_set journals;	/* read at the first log that seems to lack records */
+	bool has_journals;
+};
+
 struct track_job {
-	const struct folder *data;
+	struct track_data *data;
 	struct pack *pack;
 	int64_t limit_bytes;	/* of the piece; one record or one index may exceed it */
 	FILE *lacks;		/* receives a line for each of the last three results */
 };
 
 /* Only reads. Adds the size of the log to *log_bytes. */
-enum track_result track_compare(const struct track *track, const struct source_log *log, const struct folder *data,
+enum track_result track_compare(const struct track *track, const struct source_log *log, struct track_data *data,
     int64_t *log_bytes);
 
 /* Packs only verified records. With any result, the track describes what was packed. */

@@ -146,6 +146,20 @@ report_refusal(const struct upload *u, const struct audit *audit, const char *re
 	return TOOL_RANGE;
 }
 
+static bool
+has_other_password(const struct audit *audit)
+{
+	return audit->current.access == DOWNLOAD_UNDECRYPTABLE || audit->next.access == DOWNLOAD_UNDECRYPTABLE;
+}
+
+static int
+report_other_password(const struct upload *u)
+{
+	tool_say("rclone cannot decrypt the backup in %s; nothing was changed. Put its password back into rclone.conf. For a new "
+	    "password, or if a restore shows damage, name a new destination and a new --state", u->remote.name);
+	return TOOL_RANGE;
+}
+
 /*
  * In a bucket, a folder goes with its last piece, so the loss of a single piece can empty the destination. A broken folder also
  * counts a piece that was dropped instead of sent.
@@ -160,26 +174,13 @@ has_vanished(const struct upload *u, const struct audit *audit)
 	return u->remote.rclone == NULL || count_confirmed(current) > (current->is_broken ? 2 : 1);
 }
 
-static bool
-is_spoiled(const struct audit_verdict *verdict)
-{
-	return verdict->has_lost_piece || verdict->access == DOWNLOAD_UNDECRYPTABLE;
-}
-
 static int
 give_up_series(struct upload *u, struct series *series, const struct audit_verdict *verdict)
 {
-	bool has_other_password = verdict->access == DOWNLOAD_UNDECRYPTABLE;
-
-	if (!series->is_broken && has_other_password)
-		tool_say("rclone cannot decrypt the folder %s in %s, so a new folder takes its place. If the password has changed, "
-		    "keep both off the machine. The old folder does not expire", label_format(&series->folder).text,
-		    u->remote.name);
-	else if (!series->is_broken && verdict->has_lost_piece)
-		tool_say("a piece of the folder %s in %s is missing or short; a new folder takes its place",
+	if (!series->is_broken && verdict->has_lost_piece)
+		tool_say("a piece of the folder %s in %s is missing or short, or cannot be decrypted; a new folder takes its place",
 		    label_format(&series->folder).text, u->remote.name);
 	series->is_broken = true;
-	series->is_kept |= has_other_password;
 	/* Otherwise a restart would take the dropped piece for a confirmed one. */
 	if (series->is_pending && state_save(u->state) != TOOL_DONE)
 		return TOOL_INTERNAL;
@@ -191,12 +192,12 @@ static int
 give_up_spoiled(struct upload *u, const struct audit *audit)
 {
 	struct state *state = u->state;
-	bool is_next_spoiled = is_spoiled(&audit->next) || state->next.is_broken;
+	bool is_next_spoiled = audit->next.has_lost_piece || state->next.is_broken;
 	/* An upload whose answer was lost has stored the point, so a restore no longer reads the current folder. */
 	bool is_current_hidden = is_next_spoiled && replaces_folder(u) && audit->next.has_last_piece;
 	int result = TOOL_DONE;
 
-	if (is_spoiled(&audit->current) || is_current_hidden)
+	if (audit->current.has_lost_piece || is_current_hidden)
 		result = give_up_series(u, &state->current, &audit->current);
 	return result == TOOL_DONE && is_next_spoiled ? give_up_series(u, &state->next, &audit->next) : result;
 }
@@ -264,7 +265,7 @@ inspect_destination(struct upload *u, struct audit *audit, enum audit_scope scop
 static int
 audit_destination(struct upload *u, enum audit_scope scope)
 {
-	struct audit audit = { 0 };
+	struct audit audit = { .checks_last_piece = u->phase == UPLOAD_STARTING || may_have_new_password(u) };
 	const char *refusal;
 	bool is_away;
 	int result;
@@ -281,8 +282,11 @@ audit_destination(struct upload *u, enum audit_scope scope)
 	tool_mute(false);
 	if (refusal != NULL)
 		result = report_refusal(u, &audit, refusal);
+	else if (result == TOOL_DONE && has_other_password(&audit))
+		result = report_other_password(u);
 	else if (result == TOOL_DONE)
 		result = is_away ? TOOL_UNREACHABLE : apply_audit(u, &audit, scope);
+	u->is_refused = result == TOOL_RANGE;
 	if (result == TOOL_DONE)
 		u->phase = MAX(u->phase, UPLOAD_CHECKED);
 	else
@@ -327,10 +331,10 @@ upload_is_whole(struct upload *u)
 {
 	int result;
 
-	if (u->has_rival)
+	if (u->has_rival || u->is_refused)
 		return false;
 	result = audit_destination(u, AUDIT_ALL);
-	if (result != TOOL_DONE)
+	if (result != TOOL_DONE && !u->is_refused)
 		trouble_end_attempt(&u->outage, result);
 	return result == TOOL_DONE && !u->has_rival && !u->state->current.is_broken;
 }
@@ -338,7 +342,7 @@ upload_is_whole(struct upload *u)
 int
 upload_settle(struct upload *u)
 {
-	int result = audit_destination(u, choose_audit(u, BEFORE_UPLOAD));
+	int result = u->is_refused ? TOOL_RANGE : audit_destination(u, choose_audit(u, BEFORE_UPLOAD));
 
 	if (result == TOOL_DONE && find_pending(u) != NULL)
 		result = send_piece(u, find_pending(u));

@@ -23,6 +23,7 @@ struct upload {
 	int64_t piece_bytes;		/* what the link carries in about three seconds */
 	int64_t recent_ms, all_ms;	/* when the next audit of each scope is due */
 	int64_t config_ns;		/* rclone_date_config at the last whole audit */
+	bool is_refused;		/* the destination or its password does not fit the state, so the writer must exit */
 	bool has_rival;			/* another writer uses the destination */
 	bool is_unreadable;		/* the last whole audit could not read a piece */
 };
@@ -32,7 +33,7 @@ int upload_init(struct upload *upload, struct state *state, const char *destinat
 
 /*
  * After TOOL_DONE, no piece is pending. The current folder may then be broken or replaced, and the next one may be gone.
- * TOOL_RANGE: the destination does not belong to the state. Other errors may pass.
+ * TOOL_RANGE: this or an earlier audit has set is_refused. Other errors may pass.
  */
 int upload_settle(struct upload *upload);
 

@@ -4,10 +4,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/shared/tool.h"
 #include "client/tool/control.h"
-#include "common/crc32c.h"
+#include "common/config/parser.h"
 #include "worker/storage/file.h"
 
 enum { HTTP_UNAVAILABLE = 503 };
@@ -36,21 +37,48 @@ watch_is_same_sight(const struct watch_sight *a, const struct watch_sight *b)
 	return a->state == b->state && is_same_stop(&a->stop, &b->stop);
 }
 
-/* An unreadable file keeps its earlier sum. */
-static uint32_t
-sum_data_dir_lines(const struct watch *watch)
+/* Finds the data_dir that a start of the broker would use now. Mistakes in other keys do not matter. Returns false if unknown. */
+static bool
+read_data_dir(const struct source *answer, char path[PATH_MAX])
 {
-	FILE *file = fopen(watch->answer.config, "re");
-	char line[PATH_MAX];
-	uint32_t sum = 0;
+	struct settings settings = { 0 };
+	struct problems problems = { 0 };
+	FILE *nowhere = fopen("/dev/null", "we");
+	bool is_known = false;
 
-	if (file == NULL)
-		return watch->data_dir_sum;
-	while (fgets(line, sizeof(line), file) != NULL)
-		if (strncasecmp(line + strspn(line, " \t"), "data_dir", strlen("data_dir")) == 0)
-			sum ^= crc32c(line, strcspn(line, "\r\n"));
-	fclose(file);
-	return sum;
+	if (nowhere == NULL)
+		return false;
+	if (parser_read(answer->config, &settings, &problems, NULL) == 0 && settings.data_dir != NULL) {
+		const char *base = settings.data_dir[0] == '/' ? "" : answer->working_dir;
+		const char *slash = base[0] == '\0' ? "" : "/";
+
+		is_known = snprintf(path, PATH_MAX, "%s%s%s", base, slash, settings.data_dir) < PATH_MAX && path[0] == '/';
+	}
+	problems_report(&problems, answer->config, nowhere);
+	settings_free(&settings);
+	fclose(nowhere);
+	return is_known;
+}
+
+/* A sandbox or a container may show the data directory, but not a link that leads to it. */
+static void
+note_hidden_path(struct watch *watch)
+{
+	if (!read_data_dir(&watch->answer, watch->hidden_path) || access(watch->hidden_path, F_OK) == 0)
+		watch->hidden_path[0] = '\0';
+}
+
+static bool
+has_data_dir_moved(const struct watch *watch)
+{
+	char path[PATH_MAX];
+	struct stat configured, known;
+
+	if (!read_data_dir(&watch->answer, path))
+		return false;
+	if (stat(path, &configured) == -1)
+		return strcmp(path, watch->hidden_path) != 0;
+	return stat(watch->answer.data_dir, &known) == -1 || configured.st_dev != known.st_dev || configured.st_ino != known.st_ino;
 }
 
 /* Returns WATCH_UNMET if nothing listens. */
@@ -78,7 +106,7 @@ static enum watch_state
 judge_clean_stop(const struct watch *watch, const struct stopped_stamp *stamp)
 {
 	bool is_new = stamp->wall_ns > watch->stop.wall_ns;
-	bool has_moved = sum_data_dir_lines(watch) != watch->data_dir_sum;
+	bool has_moved = has_data_dir_moved(watch);
 
 	if (!is_new && !is_same_stop(stamp, &watch->stop))
 		return WATCH_ALTERED;
@@ -119,8 +147,8 @@ watch_explain(const struct watch *watch, enum watch_state state)
 		tool_say("the broker at %s has not finished its start or stop within --timeout, or another program holds its lock",
 		    watch->options->control);
 	else if (state == WATCH_MOVED || state == WATCH_COPIED_MOVED)
-		tool_say("data_dir in %s has changed, so a broker may have run in another directory; %s", watch->answer.config,
-		    advice);
+		tool_say("data_dir in %s no longer leads to %s, so a broker may have run in another directory; %s",
+		    watch->answer.config, watch->answer.data_dir, advice);
 	else if (state == WATCH_UNMET)
 		tool_say("this run of the backup has not reached the broker's data directory; if --control is right, %s", advice);
 	else if (state == WATCH_ALTERED)
@@ -161,7 +189,7 @@ note_answer(struct watch *watch, const struct source *source, bool is_open)
 	if (is_open)
 		source_copy(&watch->answer, source);
 	if (has_restarted)
-		watch->data_dir_sum = sum_data_dir_lines(watch);
+		note_hidden_path(watch);
 }
 
 bool

@@ -14,7 +14,7 @@ struct watch {
 	const struct options *options;
 	struct source answer;		/* the broker's last one; empty: the data directory is unknown */
 	int64_t socket_ns;		/* when the last broker that was noticed made its control socket */
-	uint32_t data_dir_sum;		/* of the lines that set data_dir in its broker.ini */
+	char hidden_path[PATH_MAX];	/* its data_dir, if this process could not follow that path while the broker ran */
 	struct stopped_stamp stop;	/* the last one that gave the ends; zero again when a broker answers */
 	enum watch_copy copy;		/* the owner sets this after its round for that stop, which then gives no ends again */
 };

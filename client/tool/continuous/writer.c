@@ -194,6 +194,9 @@ send_piece(struct writer *w, struct series *series, struct round_piece *piece)
 	trouble_begin_attempt(&w->disk);
 	result = round_make_piece(&w->round, &w->state, series, piece);
 	tool_mute(false);
+	if (result == TOOL_DONE)
+		trouble_log_lines("", piece->missed, NULL);
+	free(piece->missed);
 	if (result == TOOL_DONE && !series->is_pending)
 		return result;
 	if (trouble_end_attempt(&w->disk, result) != TOOL_DONE)
@@ -310,7 +313,8 @@ check_logs(struct writer *w)
 	}
 	if (is_unknown && read_clock(w) < w->patience_end_ms) {
 		note_waiting(w, true);
-		trouble_log_changes("late: ", "the partitions are closed or unreadable; see logbroker status\n", &w->lacks);
+		trouble_log_changes("late: ", "the partitions are closed or unreadable, or their last records are only in a "
+		    "worker journal; see logbroker status\n", &w->lacks);
 		return TOOL_BUSY;
 	}
 	if (census.other > 0 && !current->is_kept)
@@ -374,12 +378,29 @@ format_broker_stop(const struct writer *w)
 	return label_format_time(w->round.watch.stop.wall_ns / CLOCK_NS_PER_MS);
 }
 
+struct exception_text {
+	char text[128];
+};
+
+/* Returns the words that go before "the backup has all records". */
+static struct exception_text
+format_exception(const struct writer *w)
+{
+	struct exception_text exception = { "" };
+	int64_t missed = w->state.missed_records;
+
+	if (missed > 0)
+		snprintf(exception.text, sizeof(exception.text), "except for %" PRId64 " record%s that retention or trim removed "
+		    "first, ", missed, tool_plural(missed));
+	return exception;
+}
+
 static void
 note_copied_stop(struct writer *w, bool is_whole)
 {
 	w->round.watch.copy = is_whole ? WATCH_WHOLE_COPY : WATCH_LATE_COPY;
-	tool_say("the broker stopped at %s, and the backup %s; it makes no point until a broker has run again",
-	    format_broker_stop(w).text, is_whole ? "has all its records" : "is late");
+	tool_say("the broker stopped at %s, and %sthe backup %s; it makes no point until a broker has run again",
+	    format_broker_stop(w).text, is_whole ? format_exception(w).text : "", is_whole ? "has all its records" : "is late");
 }
 
 /*
@@ -592,11 +613,10 @@ run_writer(struct writer *w)
 		w->state.good_wall_ms = -1;	/* the clock went back, so the age is unknown */
 	w->good_ms = read_clock(w) - age_ms;
 	w->quiet_end_ms = read_clock(w) + QUIET_MS;
-	if (w->options->keep_ms < STATE_HOUR_MS)
-		tool_say("with this --keep, a full copy begins every %" PRId64 " s; for a month, write 30d",
-		    w->options->keep_ms / 1000);
 	rclone_limit_stop((int64_t)w->options->timeout_ms + STOP_GRACE_MS);
 	result = run_rounds(w);
+	if (w->upload.is_refused)
+		result = TOOL_RANGE;
 	expiry_collect(&w->expiry, &w->state, true);
 	if (result != TOOL_USAGE)
 		send_report(w, result == TOOL_RANGE ? BACKUP_MISMATCH : BACKUP_STOPPED);
@@ -605,10 +625,11 @@ run_writer(struct writer *w)
 	if (w->state.current.last.number > 0)
 		state_save(&w->state);	/* for the running time and the age; a failure loses no progress */
 	if (result == TOOL_DONE && watch_has_stop(&w->round.watch))
-		tool_say("stopped; the backup has all records up to %s, when the broker stopped", format_broker_stop(w).text);
+		tool_say("stopped; %sthe backup has all records up to %s, when the broker stopped", format_exception(w).text,
+		    format_broker_stop(w).text);
 	else if (result == TOOL_DONE)
-		tool_say("stopped; the backup has all records up to %s; the broker still runs, so later records are not in the "
-		    "backup", label_format_time(w->round.wall_ms).text);
+		tool_say("stopped; %sthe backup has all records up to %s; the broker still runs, so later records are not in the "
+		    "backup", format_exception(w).text, label_format_time(w->round.wall_ms).text);
 	else
 		tool_say("stopped, but the last round is incomplete, so the backup may lack records; see the lines above");
 	return result;
