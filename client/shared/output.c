@@ -43,7 +43,7 @@ output_free(struct output *output)
 static void
 note_failure(struct output *output, int error)
 {
-	if (error == EPIPE) {
+	if (error == EPIPE || error == ECONNRESET) {
 		output->closed = true;
 		return;
 	}

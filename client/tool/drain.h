@@ -1,6 +1,8 @@
 /*
  * Watches a pipe, to learn how much of it the reader has processed. A reader takes many records at once, and may fail at any of
  * them. So bytes are done only when the reader comes back for more. Knows no records.
+ *
+ * A Unix socket counts as a pipe, because ksh and Node.js connect programs with one.
  */
 #ifndef CLIENT_DRAIN_H
 #define CLIENT_DRAIN_H
@@ -12,6 +14,7 @@
 
 struct drain {
 	bool is_pipe;			/* other outputs are done when they are written */
+	bool is_socket;
 	int64_t taken_bytes;		/* have left the pipe */
 	int64_t done_bytes;		/* have been processed */
 	int64_t taken_ns, written_ns;	/* when taken_bytes last moved, and when we last wrote */

@@ -92,6 +92,8 @@ check_repetition(const struct option *option, const char *value, const char **gi
 	*slot = value;
 	if (earlier == NULL || value == NULL || strcmp(earlier, value) == 0 || option->target.type == OPTION_REPEATED)
 		return true;
+	if (strcmp(option->argument, "COMMAND") == 0)	/* its setter refuses */
+		return true;
 	if (strcmp(option->argument, "N,...") == 0) {
 		tool_say("-p is given twice; list the partitions in one, such as -p 0,2,4");
 		return false;

@@ -285,8 +285,8 @@ add_checkpoint(struct options *options, const char *value)
 static const char *
 set_command(struct options *options, const char *value, bool batch)
 {
-	if (options->exec != NULL && options->exec_batch != batch)
-		return "--exec and --exec-batch cannot be combined; choose one";
+	if (options->exec != NULL && (options->exec_batch != batch || strcmp(options->exec, value) != 0))
+		return "only one command can get the records; join them in a script, or give each a consumer";
 	options->exec_batch = batch;
 	options->exec = value;
 	return value[strspn(value, " \t\n")] == '\0' ? "must be a shell command" : NULL;

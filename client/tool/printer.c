@@ -193,6 +193,8 @@ run_command(struct printer *printer, const struct command_input *input)
 	if (result != TOOL_DONE || after.st_size == before.st_size ||
 	    (after.st_dev == errors.st_dev && after.st_ino == errors.st_ino))
 		return result;
+	/* With --exec-batch, that would be a flush for each batch. */
+	printer->progress->command_wrote = !printer->options->exec_batch;
 	return output_check_name(printer->output) == 0 ? TOOL_DONE : TOOL_INTERNAL;
 }
 

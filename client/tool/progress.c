@@ -99,15 +99,18 @@ save_positions(struct progress *progress)
 {
 	struct output *output = progress->output;
 
-	if (output->fd < 0 || output->written_bytes == 0)
+	if (progress->flush_failed)
+		return -1;
+	if (output->fd < 0 ? !progress->command_wrote : output->written_bytes == 0)
 		return checkpoint_save(&progress->checkpoint);
-	if (durable_fdatasync(output->fd) != 0 && errno != EINVAL) {
+	if (durable_fdatasync(STDOUT_FILENO) != 0 && errno != EINVAL) {
 		tool_say("cannot flush standard output: %s; %s keeps its positions", strerror(errno), progress->checkpoint.path);
 		progress->flush_failed = true;
 	}
 	/* The file may have been removed since the last write checked it. */
 	if (output_check_name(output) != 0 || progress->flush_failed)
 		return -1;
+	progress->command_wrote = false;
 	return checkpoint_save(&progress->checkpoint);
 }
 
@@ -168,7 +171,7 @@ await_reader(struct progress *progress)
 {
 	struct output *output = progress->output;
 	int64_t began_ns = clock_now_ns();
-	bool said = false;
+	bool said = false, abandoned;
 
 	while (!is_all_taken(progress) && !output->closed && !output->failed) {
 		bool stalled = (clock_now_ns() - MAX(began_ns, progress->drain.taken_ns)) / CLOCK_NS_PER_MS >= OUTPUT_PATIENCE_MS;
@@ -179,9 +182,11 @@ await_reader(struct progress *progress)
 			tool_say("waiting for the reader of standard output to take the last records");
 			said = true;
 		}
-		output->closed = drain_is_abandoned(output, drain_pause_ms(&progress->drain));
+		abandoned = drain_is_abandoned(output, drain_pause_ms(&progress->drain));
 		if (progress_update(progress, false) != 0)
 			return -1;
+		if (abandoned)
+			output->closed = true;
 	}
 	return 0;
 }

@@ -20,6 +20,7 @@ struct progress {
 	struct pending_record *pending;	/* oldest first */
 	size_t count, capacity;
 	bool unsaved;			/* the checkpoint differs from its file */
+	bool command_wrote;		/* to the file of standard output, which the next save flushes */
 	bool flush_failed;		/* output may be lost: save nothing more */
 	int64_t due_ns;			/* time of the next save; INT64_MAX: nothing is pending or unsaved */
 };

@@ -41,6 +41,31 @@ a_reader_that_fails_skips_no_record() {
 	stop_broker
 }
 
+# Node.js gives its child a Unix socket as standard output.
+spawn_consumer() {
+	node -e 'const child = require("child_process").spawn("logbroker", ["consume", "--checkpoint", "pos", "t"],
+		{ stdio: ["ignore", "pipe", 2] });
+	require("readline").createInterface({ input: child.stdout }).on("line", line => {
+		if (line !== process.env.BAD) return console.log(line);
+		for (const end = Date.now() + 200; Date.now() < end;);
+		process.exit(1);
+	})' 2>reader.err
+}
+
+# a_parent_that_fails_skips_no_record COUNT
+a_parent_that_fails_skips_no_record() {
+	start_broker
+	seq "$1" | logbroker produce t
+	BAD=5 spawn_consumer >out || :
+	seq 4 | cmp - out
+	await grep -q 'the next run repeats' reader.err
+	await logbroker seek --checkpoint pos --at-most "0:$1" --apply t >moved	# the consumer has freed its file
+	BAD=0 spawn_consumer >out
+	tail -n $(($1 - 4)) out | cmp - <(seq 5 "$1")
+	grep -qx "partition 0 $1" pos
+	stop_broker
+}
+
 for program in sh perl jq python3 node; do
 	if command -v $program >/dev/null; then
 		check a_reader_that_fails_skips_no_record $program
@@ -48,4 +73,10 @@ for program in sh perl jq python3 node; do
 		skip "$program is not installed" a_reader_that_fails_skips_no_record
 	fi
 done
+if command -v node >/dev/null; then
+	check a_parent_that_fails_skips_no_record 1000
+	check a_parent_that_fails_skips_no_record 100000
+else
+	skip 'node is not installed' a_parent_that_fails_skips_no_record
+fi
 finish

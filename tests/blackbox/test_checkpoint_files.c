@@ -85,6 +85,11 @@ static const struct script scripts[] = {
 	    "NFS_FULL=1 ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 LD_PRELOAD=$build/tests/faults/nfs_preload.so \\\n"
 	    "  logbroker consume --checkpoint cp t >out; echo exit $?; positions",
 	    "exit 1\n0\n", "cannot flush standard output" },
+	{ "a command's output that cannot be flushed does not count as read",
+	    "seq 3 | logbroker produce t\n"
+	    "NFS_FULL=1 ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 LD_PRELOAD=$build/tests/faults/nfs_preload.so \\\n"
+	    "  logbroker consume --checkpoint cp --exec cat t >out; echo exit $?; positions",
+	    "exit 1\n0\n", "cannot flush standard output" },
 };
 
 int

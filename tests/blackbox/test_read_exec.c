@@ -110,9 +110,9 @@ static const struct script scripts[] = {
 	    "  logbroker consume t $how 'wc -l'\n"
 	    "done; logbroker consume t",
 	    "2\n1\n3\n1\n2\n{\n}\nc\n", NULL },
-	{ "the two options exclude each other",
-	    "logbroker consume --exec cat --exec-batch cat t; echo exit $?",
-	    "exit 2\n", "cannot be combined" },
+	{ "a second command is refused, because the first would miss its records",
+	    "for second in --exec --exec-batch; do logbroker consume --exec cat $second wc t; echo exit $?; done",
+	    "exit 2\nexit 2\n", "only one command can get the records" },
 	{ "a signal lets the command finish and starts no other",
 	    "seq 3 | logbroker produce t\n"
 	    "logbroker follow --from 0 --checkpoint cp --max-bytes 9 --exec-batch 'kill $PPID; cat' t; echo exit $?; positions",

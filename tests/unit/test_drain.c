@@ -1,6 +1,8 @@
 /* Which bytes of a pipe count as processed. */
 #include "client/tool/drain.h"
 
+#include <sys/socket.h>
+
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -11,16 +13,22 @@ static struct drain drain;
 static int reader;
 
 static void
-open_pipe(void)
+write_ten_bytes(const int ends[2])
 {
-	int ends[2];
-
-	ck_assert_int_eq(pipe(ends), 0);
 	reader = ends[0];
 	ck_assert_int_eq(output_open(&output, ends[1]), 0);
 	drain_open(&drain, &output);
 	output_put_text(&output, "0123456789");
 	ck_assert_int_eq(output_flush(&output), 0);
+}
+
+static void
+open_pipe(void)
+{
+	int ends[2];
+
+	ck_assert_int_eq(pipe(ends), 0);
+	write_ten_bytes(ends);
 }
 
 static void
@@ -82,6 +90,25 @@ START_TEST(all_is_done_when_a_live_reader_has_had_an_empty_pipe_for_a_minute)
 }
 END_TEST
 
+START_TEST(a_socket_that_is_closed_unread_confirms_nothing)
+{
+	bool reads_all = _i == 1;
+	int ends[2];
+
+	close_pipe();
+	ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
+	write_ten_bytes(ends);
+	take_bytes(10);
+	output_put_text(&output, "last");
+	ck_assert_int_eq(output_flush(&output), 0);
+	ck_assert_int_eq(read(reader, (char[4]){ 0 }, reads_all ? 4 : 0), reads_all ? 4 : 0);
+	close(reader);
+	reader = -1;
+	drain_measure(&drain, &output);
+	ck_assert_int_eq(drain.done_bytes, reads_all ? 10 : 0);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -93,5 +120,6 @@ main(void)
 	tcase_add_test(tests, bytes_of_another_writer_confirm_nothing);
 	tcase_add_loop_test(tests, all_is_done_when_a_live_reader_has_had_an_empty_pipe_for_a_minute, 0,
 	    sizeof(idlers) / sizeof(idlers[0]));
+	tcase_add_loop_test(tests, a_socket_that_is_closed_unread_confirms_nothing, 0, 2);
 	return unit_run(suite);
 }
