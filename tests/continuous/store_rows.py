@@ -182,6 +182,23 @@ def a_changed_password_is_noticed_with_a_log_file(site: Site) -> None:
     site.expect_exact_restore()
 
 
+@row(CRYPT)
+def a_wrong_password_that_hides_the_names_begins_no_folder(site: Site) -> None:
+    """The second folder has only one piece, whose loss would also hide it."""
+    set_crypt(site, filename_encryption="standard")
+    writer = start_writer(site)
+    writer.step(7 * DAY_S)
+    writer.await_line("up to date, in the folder 000002")
+    writer.kill()
+    set_crypt(site, password=OTHER_PASSWORD)
+    writer = site.launch_writer()
+    writer.await_line("has no folder of this backup|new folder")
+    assert writer.said("check rclone's password"), "the writer took the hidden folder for a lost one"
+    expect_status(writer.stop(), 7)
+    del site.environment["RCLONE_CONFIG_SECRET_PASSWORD"]
+    site.expect_exact_restore()
+
+
 @row(CRYPT, in_header=Cut(IN_HEADER), after_header=Cut(AFTER_HEADER), in_block=Cut(IN_BLOCK), unsized=Cut(IN_BLOCK, "unsized"))
 def a_cut_download_is_no_changed_password(site: Site, cut: Cut) -> None:
     site.store.choose_fault = lambda request: cut if request.kind == "get" else None

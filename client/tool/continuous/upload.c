@@ -161,8 +161,8 @@ report_other_password(const struct upload *u)
 }
 
 /*
- * In a bucket, a folder goes with its last piece, so the loss of a single piece can empty the destination. A broken folder also
- * counts a piece that was dropped instead of sent.
+ * In a bucket, a folder goes with its last piece, so the loss of a single piece can empty a destination that has no other
+ * folder. A broken folder also counts a piece that was dropped instead of sent.
  */
 static bool
 has_vanished(const struct upload *u, const struct audit *audit)
@@ -171,7 +171,9 @@ has_vanished(const struct upload *u, const struct audit *audit)
 
 	if (audit->has_own || !has_confirmed_piece(u->state))
 		return false;
-	return u->remote.rclone == NULL || count_confirmed(current) > (current->is_broken ? 2 : 1);
+	if (u->remote.rclone == NULL || u->state->retired_count > 0)
+		return true;
+	return count_confirmed(current) > (current->is_broken ? 2 : 1);
 }
 
 static int
@@ -277,8 +279,8 @@ audit_destination(struct upload *u, enum audit_scope scope)
 	refusal = result == TOOL_DONE ? find_refusal(u, &audit) : NULL;
 	is_away = result == TOOL_DONE && refusal == NULL && has_vanished(u, &audit);
 	if (is_away)
-		tool_say("%s has no folder of this backup; mount its disk. If the backup is lost, begin again with a new --state",
-		    u->remote.name);
+		tool_say("%s has no folder of this backup; mount its disk%s. If the backup is lost, begin again with a new --state",
+		    u->remote.name, u->remote.rclone != NULL ? ", or check rclone's password" : "");
 	tool_mute(false);
 	if (refusal != NULL)
 		result = report_refusal(u, &audit, refusal);
