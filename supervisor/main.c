@@ -527,7 +527,7 @@ assemble(struct broker *broker)
 		return fail("orders");
 	broker->reloading = (struct reloading){ .reload = &broker->reload, .orders = broker->orders, .crew = broker->crew,
 		.notify = &broker->notify, .gone = &broker->status.gone,
-		.is_invalid = settings->has_unknown_names };
+		.is_invalid = settings->has_ignored_values };
 	broker->service = service_new(broker->base, &broker->notify, broker->crew, broker->handover, &broker->boards,
 	    &broker->reloading.pending);
 	if (broker->service == NULL)

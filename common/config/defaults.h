@@ -39,7 +39,12 @@ void defaults_store(void *base, const struct key *key, int64_t number);
 void defaults_copy(void *base, const void *from_base, const struct key *key);
 
 /* Returns why the valid value `text` of key `index` probably does not do what was intended, or NULL. */
-const char *defaults_find_warning(int index, const char *text, int64_t number);
+const char *defaults_find_warning(int index, const char *text);
+
+enum { DEFAULTS_WHY_BYTES = 160 };
+
+/* Returns true, with both readings in `why`, if a valid retention limit may remove far more records than its author meant. */
+bool defaults_is_ambiguous(int index, const char *text, int64_t number, char *why);
 
 /* The defaults that depend on the machine. The caller frees the path; it is NULL if memory is out. */
 int32_t defaults_count_workers(void);

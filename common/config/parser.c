@@ -23,7 +23,7 @@ struct parser {
 	struct settings *settings;
 	struct problems *problems;
 	const char *path;
-	FILE *warnings;			/* NULL: an unknown user or group is an error */
+	FILE *warnings;			/* NULL: an unknown user or group, or an ambiguous limit, is an error */
 	struct settings_topic *sections;	/* each [topic NAME]; they may come before [topics] */
 	int32_t section_count;
 	size_t metadata_bytes;		/* the size of a METADATA reply for the topics so far */
@@ -97,7 +97,7 @@ parse_value(struct parser *p, int line, const char *name, const struct value_rul
 	if (wrong == NULL && *unknown != '\0') {
 		fprintf(p->warnings, "%s:%d: %s: '%s' names no user or group of this machine, and matches no one "
 		    "(correct the rule, and reload)\n", p->path, line, name, unknown);
-		p->settings->has_unknown_names = true;
+		p->settings->has_ignored_values = true;
 	}
 	if (is_header(rule) && value->number != 0 && (wrong = headers_check(rule->kind, text, word)) != NULL)
 		text = word;
@@ -135,7 +135,7 @@ store_value(struct parser *p, int k, const char *text, struct value *value)
 	char normal[32], *copy = strdup(value_normalize(&key->rule, text, value->number, normal, sizeof(normal)));
 
 	find_source(p, k)->text = problems_check_memory(p->problems, copy);
-	find_source(p, k)->warning = defaults_find_warning(k, text, value->number);
+	find_source(p, k)->warning = defaults_find_warning(k, text);
 	if (k == KEY_LISTEN) {
 		settings->listen = value->addresses;
 		settings->listen_count = value->address_count;
@@ -164,6 +164,26 @@ store_value(struct parser *p, int k, const char *text, struct value *value)
 		defaults_store(key->place == IN_TOPIC ? (void *)p->topic : settings, key, value->number);
 }
 
+/* Returns the text to store. A start turns an ambiguous limit off, so that the broker comes up and removes nothing. */
+static const char *
+refuse_ambiguous(struct parser *p, int line, int k, const char *text, struct value *value)
+{
+	const char *name = defaults_key(k)->name;
+	char why[DEFAULTS_WHY_BYTES];
+
+	if (!defaults_is_ambiguous(k, text, value->number, why))
+		return text;
+	if (p->warnings == NULL) {
+		problems_add(p->problems, line, "%s: '%s' %s", name, text, why);
+	} else {
+		fprintf(p->warnings, "%s:%d: %s: '%s' %s; this limit is off until you correct it and reload\n", p->path, line,
+		    name, text, why);
+		p->settings->has_ignored_values = true;
+	}
+	value->number = 0;
+	return "off";
+}
+
 /* `line` is 0 for a default. */
 static void
 take_key(struct parser *p, int line, int k, const char *text)
@@ -176,8 +196,10 @@ take_key(struct parser *p, int line, int k, const char *text)
 		problems_add(p->problems, line, "key '%s' is repeated (the first is on line %d; remove one)", key->name, first);
 	else
 		find_source(p, k)->line = line;
-	if (parse_value(p, line, key->name, &key->rule, text, &value) && first == 0)
+	if (parse_value(p, line, key->name, &key->rule, text, &value) && first == 0) {
+		text = refuse_ambiguous(p, line, k, text, &value);
 		store_value(p, k, text, &value);
+	}
 	address_free_list(value.addresses, value.address_count);
 }
 

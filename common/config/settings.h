@@ -27,7 +27,7 @@ struct settings_address {
 struct settings_source {
 	int line;		/* 0 = not in the file */
 	char *text;		/* as -T prints it; NULL if the value is invalid or there is none */
-	const char *warning;	/* why the value, as written, may remove more records than intended; or NULL */
+	const char *warning;	/* why the value, as written, may not do what was intended; or NULL */
 };
 
 struct settings_topic {
@@ -78,7 +78,7 @@ struct settings {
 	struct settings_topic *topics;	/* sorted by name in byte order */
 	int32_t topic_count;
 	char *warnings;			/* warnings of the sources and of capacity.h, as of the last reload; may be NULL */
-	bool has_unknown_names;		/* the start left users or groups out of the access rules */
+	bool has_ignored_values;	/* the start left out an unknown user or group, or an ambiguous retention limit */
 	uint32_t file_sum;		/* CRC-32C of the file, at the start or the last reload */
 	struct settings_source *sources;	/* one per key in defaults.c; owns the texts of control and data_dir */
 };
@@ -91,7 +91,10 @@ struct settings {
  */
 int settings_read(const char *path, struct settings *settings, FILE *errors);
 
-/* The same, but unless `warnings` is NULL, an unknown user or group only gets a line there and matches no one. */
+/*
+ * The same, but unless `warnings` is NULL, two errors only get a line there: an unknown user or group, which matches no one, and
+ * an ambiguous retention limit, which is off.
+ */
 int settings_read_at_start(const char *path, struct settings *settings, FILE *errors, FILE *warnings);
 
 /* Sets memory_limit, and each buffer_bytes that the file leaves out, so that this many workers and the gateway share it. */

@@ -60,7 +60,7 @@ has_at_most_segments() {
 append_and_retain() {
 	local topics
 	printf -v topics \
-	    't = 1\n[log]\nwrite_mode = %s\nsegment_bytes = 4KiB\nretention_check_interval = 20ms\nretention_bytes = %s' \
+	    't = 1\n[log]\nwrite_mode = %s\nsegment_bytes = 4KiB\nretention_check_interval = 20ms\nretention_bytes = %sB' \
 	    "$mode" $(($3 * 4032))
 	supervisor=$1/logsupervisor start_broker
 	for _ in $(seq $(($2 / 4))); do

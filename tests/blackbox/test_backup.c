@@ -49,7 +49,7 @@ static const struct script scripts[] = {
 	    "t/0: start 0, end 3, 300 bytes copied\nexit 0\n", "cannot set modes or times in b" },
 	{ "retention that overtakes the copy moves the start", SMALL_SEGMENTS
 	    "put 1 45\n"
-	    "try at \"write $first\" 'echo retention_bytes = 2000 >>broker.ini; logbroker reload\n"
+	    "try at \"write $first\" 'echo retention_bytes = 2000B >>broker.ini; logbroker reload\n"
 	    "  while [ -e data/t-0/*20.log ]; do sleep 0.02; done' backup b\n"
 	    "ls b/t-0 | grep -c log; switch b; holds 31 45",
 	    "t/0: start 30, end 45, 2500 bytes copied\nexit 0\n2\nok\n",
@@ -125,7 +125,7 @@ static const struct script scripts[] = {
 	    "echo $?; cat codes",
 	    "0\n9\n9\n", "b is in use by another backup or restore" },
 	{ "a failure or a kill at any call leaves a valid backup", SMALL_SEGMENTS SAMPLE
-	    "put 1 15; lb backup old; configure 'retention_bytes = 2000'; put 16 25; await test ! -e data/t-0/$first\n"
+	    "put 1 15; lb backup old; configure 'retention_bytes = 2000B'; put 16 25; await test ! -e data/t-0/$first\n"
 	    "cp -a old b; rm calls; lb backup b; cut -d' ' -f1 calls | uniq | xargs\n"
 	    "for n in $(sample $(wc -l <calls)); do for how in false \"$die\"; do\n"
 	    "  rm -rf b r; cp -a old b; at $n \"$how\" backup b && echo unnoticed; try lb restore b r\n"
@@ -134,7 +134,7 @@ static const struct script scripts[] = {
 	    "t/0: start 10, end 25, 1500 bytes copied\n",
 	    "b still holds the previous one" },
 	{ "a run reports the records that it drops or has missed", SMALL_SEGMENTS
-	    "put 1 15; lb backup b; configure 'retention_bytes = 2000'; put 16 25; await test ! -e data/t-0/$first\n"
+	    "put 1 15; lb backup b; configure 'retention_bytes = 2000B'; put 16 25; await test ! -e data/t-0/$first\n"
 	    "say() { try lb backup b 2>err; grep -o 'the backup.*)' err; }\n"
 	    "say; say; put 26 27; logbroker trim --all --apply t >out 2>&1; say; put 28 28; say; rm -r b/t-0; say",
 	    "t/0: start 10, end 25, 1000 bytes copied\nexit 0\nthe backup drops 10 records (offsets 0 to 9)\n"

@@ -162,7 +162,7 @@ END_TEST
 
 /* ---- retention -------------------------------------------------------------------------------------------------- */
 
-static const char retention[] = "segment_bytes = 1KiB\nretention_bytes = 1\nretention_check_interval = 10ms\n";
+static const char retention[] = "segment_bytes = 1KiB\nretention_bytes = 1B\nretention_check_interval = 10ms\n";
 
 START_TEST(C02_earliest_behind_retention)
 {

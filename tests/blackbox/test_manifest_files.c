@@ -156,7 +156,7 @@ START_TEST(an_interrupted_removal_is_finished)
 	close(fd);
 	broker_stop(&broker);
 	run_in_partition("cp " S0 ".log ../..");
-	broker_restart(&broker, &(struct broker_config){ .log = "segment_bytes = 1KiB\nretention_bytes = 1\n" });
+	broker_restart(&broker, &(struct broker_config){ .log = "segment_bytes = 1KiB\nretention_bytes = 1B\n" });
 	run_in_partition("while test -e " S0 ".log; do sleep 0.02; done");
 	broker_stop(&broker);
 	run_in_partition("mv ../../*.log .");

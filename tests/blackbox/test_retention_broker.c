@@ -361,7 +361,7 @@ START_TEST(A12_retention_to_one_byte)
 	pid_t worker;
 	int fd;
 
-	start(modes[_i], "t = 1\n", "segment_bytes = 12MiB\nretention_bytes = 1\nretention_check_interval = 50ms\n");
+	start(modes[_i], "t = 1\n", "segment_bytes = 12MiB\nretention_bytes = 1B\nretention_check_interval = 50ms\n");
 	fd = session_connect();
 	worker = broker_worker_of(&broker, "t", 0);
 	end = produce(fd, 0, 0, 12000);
@@ -425,7 +425,7 @@ START_TEST(B06_bug_C11_held_where_retention_passes)
 	int64_t end, began;
 	int fd, held;
 
-	start(modes[_i], "t = 1\n", "segment_bytes = 64KiB\nretention_bytes = 1\n");
+	start(modes[_i], "t = 1\n", "segment_bytes = 64KiB\nretention_bytes = 1B\n");
 	fd = session_connect();
 	held = session_connect();
 	end = produce(fd, 0, 0, 16);
@@ -493,7 +493,7 @@ START_TEST(bug_C3_files_and_room_come_back)
 	int64_t end = 0;
 	int fd;
 
-	snprintf(log, sizeof log, "write_mode = %s\nsegment_bytes = 12MiB\nretention_bytes = 1\n", modes[_i]);
+	snprintf(log, sizeof log, "write_mode = %s\nsegment_bytes = 12MiB\nretention_bytes = 1B\n", modes[_i]);
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .log = log });
 	if (!data_on_tmpfs("size=200m,mode=0750")) {
 		skip_without_tmpfs();
@@ -528,7 +528,7 @@ START_TEST(bug_C9_exactly_the_active_segment_remains)
 	int64_t end = 0, start_before = 0;
 	int fd;
 
-	start(modes[_i], "t = 2\n", "segment_bytes = 64KiB\nretention_bytes = 1\n");
+	start(modes[_i], "t = 2\n", "segment_bytes = 64KiB\nretention_bytes = 1B\n");
 	fd = session_connect();
 	for (int i = 0; i < 10; i++) {
 		int64_t log_start;
@@ -560,7 +560,7 @@ START_TEST(bug_B9_the_log_tells_of_all_that_was_removed)
 	int fd;
 
 	clockhold_stop();
-	start(modes[0], "t = 1\n", "segment_bytes = 64KiB\nretention_bytes = 1\n");
+	start(modes[0], "t = 1\n", "segment_bytes = 64KiB\nretention_bytes = 1B\n");
 	fd = session_connect();
 	for (int i = 0; i < 10; i++)
 		end = produce(fd, 0, end, 200);
@@ -700,7 +700,7 @@ START_TEST(bug_C5_each_topic_keeps_what_it_is_told)
 	int fd;
 
 	fd = session_open(&(struct broker_config){ .topics = "t = 1\nu = 1\n", .log = "segment_bytes = 16KiB\n"
-		"retention_bytes = 1\n", .sections = "[topic u]\nretention_bytes = 64KiB\n" });
+		"retention_bytes = 1B\n", .sections = "[topic u]\nretention_bytes = 64KiB\n" });
 	end = produce(fd, 0, 0, 160);
 	for (int i = 0; i < 160; i++)
 		ck_assert_int_eq(wire_produce_one(fd, "u", 0, WIRE_WRITTEN, payload, sizeof payload, NULL), 0);
@@ -956,7 +956,7 @@ END_TEST
 /* A stop waits for the jobs under way and for no more; what is left goes when the broker runs again. */
 START_TEST(a_stop_while_ten_thousand_files_go)
 {
-	struct broker_config config = { .topics = "t = 2\n", .workers = 1, .log = "retention_bytes = 1\n",
+	struct broker_config config = { .topics = "t = 2\n", .workers = 1, .log = "retention_bytes = 1B\n",
 		.environment = preloads() };
 	int64_t end = prepare_many(&config, 5000, 1);
 	int fd;
@@ -990,7 +990,7 @@ END_TEST
 
 START_TEST(a_file_that_cannot_be_unlinked_is_tried_again)
 {
-	struct broker_config config = { .topics = "t = 2\n", .log = "segment_bytes = 64KiB\nretention_bytes = 1\n"
+	struct broker_config config = { .topics = "t = 2\n", .log = "segment_bytes = 64KiB\nretention_bytes = 1B\n"
 		"retention_check_interval = 10ms\n", .strace = "-e trace=unlinkat -e inject=unlinkat:error=EIO:when=1..3" };
 	int64_t end;
 	int fd;

@@ -27,7 +27,7 @@ START_TEST(partitions_take_turns_to_remove_files)
 	session_disconnect(&fd, 1);
 	broker_stop(&broker);
 	ck_assert(!only_active_segments_remain(NULL));
-	config.log = "segment_bytes = 1KiB\nretention_bytes = 1\nretention_check_interval = 1h\n";
+	config.log = "segment_bytes = 1KiB\nretention_bytes = 1B\nretention_check_interval = 1h\n";
 	broker_restart(&broker, &config);
 	ck_assert(broker_wait(only_active_segments_remain, NULL, WAIT_MS));
 	session_end();

@@ -62,11 +62,9 @@ END_TEST
 static const struct {
 	const char *lines, *warning;
 } doubts[] = {
-	{ "[log]\nretention_bytes = 10\n", "retention_bytes: '10' has no unit" },
-	{ "[topic t]\nretention_bytes = 1023\n", "retention_bytes: '1023' has no unit" },
-	{ "[topic t]\nretention_age = 6m\n", "retention_age: '6min' .* m means minutes" },
 	{ "[gateway]\nignore_parameters = _, limit\n", "ignore_parameters: '_, limit' cannot switch off .*remove these names" },
-	{ "[log]\nretention_bytes = 10B\nretention_age = 6min\n[topic t]\nretention_bytes = 1024\n", NULL },
+	{ "[log]\nretention_bytes = 10B\nretention_age = 6min\n[topic t]\nretention_bytes = 1048576\n"
+	    "retention_age = 1h30m\n", NULL },
 	{ "[gateway]\nignore_parameters = _, limits\n", NULL },
 };
 
@@ -82,6 +80,36 @@ START_TEST(check_reload_and_start_warn_of_a_doubtful_value_until_it_is_corrected
 	    "until grep -q ready: out; do kill -0 $!; sleep 0.05; done; expect $count; mv out log\n"
 	    "cp good broker.ini; logbroker reload >out; expect 0; cp new broker.ini; logbroker reload >out; expect $count",
 	    doubts[_i].lines, warning, doubts[_i].warning != NULL);
+	admin_run(&broker, command);
+	broker_end(&broker);
+}
+END_TEST
+
+static const struct {
+	const char *line, *readings;
+} ambiguous[] = {
+	{ "retention_bytes = 100", "write 100B .* 100MiB" },
+	{ "retention_bytes = 2048", "write 2048B .* 2048MiB" },
+	{ "retention_age = 6m", "write 6min, or 180d" },
+	{ "retention_age = 1.5 m", "write 1.5min, or 45d" },
+};
+
+/* The records fill several segments, and are an hour old at the second start. */
+START_TEST(an_ambiguous_limit_is_refused_and_a_start_leaves_it_off)
+{
+	broker_start(&broker, &(struct broker_config){ .log = "segment_bytes = 1KiB\n", .in_memory = true });
+	admin_run(&broker, "seq -f %0500g 20 | logbroker -b unix:$PWD/sock produce t");
+	broker_stop(&broker);
+	snprintf(command, sizeof(command), "sed -i '/^segment_bytes/a %s' broker.ini; readings='%s'\n"
+	    "rm data/t-0/manifest data/t-0/*.index; touch -d '1 hour ago' data/t-0/*.log\n"
+	    ": >log; logsupervisor -f broker.ini 2>>log & trap 'kill $!; wait $!' EXIT\n"
+	    "until grep -q ready: log; do kill -0 $!; sleep 0.05; done\n"
+	    "test $(logbroker -b unix:$PWD/sock consume t | wc -l) = 20; grep \"$readings.* is off\" log\n"
+	    "logbroker status -o json | grep 'config_invalid.:true'\n"
+	    "logsupervisor -t -f broker.ini 2>out || status=$?; test $status = 78; grep \"$readings\" out\n"
+	    "if logbroker reload >out 2>&1; then exit 1; fi; grep \"$readings\" out\n"
+	    "sed -i '/^retention_[ab]/s/=.*/= off/' broker.ini; logbroker reload\n"
+	    "logbroker status -o json | grep 'config_invalid.:false'", ambiguous[_i].line, ambiguous[_i].readings);
 	admin_run(&broker, command);
 	broker_end(&broker);
 }
@@ -334,6 +362,8 @@ main(void)
 	tcase_add_test(tests, start_and_reload_warn_of_a_segment_above_the_retention_limit);
 	tcase_add_loop_test(tests, check_reload_and_start_warn_of_a_doubtful_value_until_it_is_corrected, 0,
 	    sizeof(doubts) / sizeof(doubts[0]));
+	tcase_add_loop_test(tests, an_ambiguous_limit_is_refused_and_a_start_leaves_it_off, 0,
+	    sizeof(ambiguous) / sizeof(ambiguous[0]));
 	tcase_add_loop_test(tests, a_check_warns_of_limits_above_the_disk_and_proposes_one_that_passes, 0,
 	    sizeof(disks) / sizeof(disks[0]));
 	tcase_add_test(tests, start_and_reload_warn_of_limits_above_the_disk_also_for_pending_partitions);

@@ -225,7 +225,7 @@ static const struct key_row rows[] = {
 	{ "log", "flush_records", "off", "off, or a number from 1 to 2147483647", "1", "2147483647", "0", "2147483648",
 	    COUNT, "", "" },
 	{ "log", "visibility", "durable", "written|durable", "written", "written", "", "", WORD, "", "" },
-	{ "log", "retention_bytes", "off", "off, or a size from 1B to 1048576TiB in B KiB MiB GiB TiB kB MB GB TB", "1",
+	{ "log", "retention_bytes", "off", "off, or a size from 1B to 1048576TiB in B KiB MiB GiB TiB kB MB GB TB", "1B",
 	    "1048576TiB",
 	    "0", "1048577TiB", SIZE, "", "" },
 	{ "log", "retention_age", "off", "off, or a time from 1s to 36500d in us ms s min h d w", "1s", "36500d", "999ms",
