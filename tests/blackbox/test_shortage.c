@@ -1,4 +1,4 @@
-/* Status and metrics name the resource whose lack makes a partition refuse writes. Retention by size makes room. */
+/* Status and metrics name the resource whose lack makes a partition refuse writes. Retention keeps the newest records. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -264,14 +264,17 @@ START_TEST(retention_by_size_keeps_the_newest_records)
 }
 END_TEST
 
+/* The disk fills before the limit is set, or after. */
 static const char *const full_disks[] = {
-	"put 1100; cat /dev/zero >data/fill || :; configure 'retention_bytes = 512KiB'; await 'test $(count) = 0'; await 'put 1'",
+	"put 1100; cat /dev/zero >data/fill || :; configure 'retention_bytes = 512KiB'",
 	"put 1100; configure 'retention_bytes = 512KiB'; await 'test $(ls data/t-0/*.log | wc -l) = 2'\n"
-	"cat /dev/zero >data/fill || :; put 50 || :; await 'test $(count) -le 50'; await 'put 1'",
+	"cat /dev/zero >data/fill || :",
 };
 
-START_TEST(a_segment_above_the_limit_goes_when_the_disk_is_full)
+START_TEST(a_full_disk_removes_no_recent_record_and_the_message_names_trim)
 {
+	char script[2048];
+
 	if (!procs_may_mount()) {
 		unit_skip("cannot mount");
 		return;
@@ -279,27 +282,12 @@ START_TEST(a_segment_above_the_limit_goes_when_the_disk_is_full)
 	broker_prepare(&broker, &(struct broker_config){ .log = logs[0] });
 	admin_run(&broker, "mkdir data; mount -t tmpfs -o size=2m small data");
 	broker_restart(&broker, NULL);
-	run_with_retention_kit(full_disks[_i]);
-}
-END_TEST
-
-static const char *const two_disks[] = {
-	"put 1100; cat /dev/zero >disk/fill || :; configure 'retention_bytes = 512KiB'; await 'test $(count) = 0'",
-	"put 1100; cat /dev/zero >data/fill || :; configure 'retention_bytes = 512KiB'\n"
-	"await 'test $(ls data/t-0/*.log | wc -l) = 2'; logbroker restart-worker 0; test $(count) = 1100; rm data/fill",
-};
-
-START_TEST(only_the_partitions_own_full_disk_removes_a_segment_above_the_limit)
-{
-	if (!procs_may_mount()) {
-		unit_skip("cannot mount");
-		return;
-	}
-	broker_prepare(&broker, &(struct broker_config){ .log = logs[0] });
-	admin_run(&broker, "for d in data disk; do mkdir $d; mount -t tmpfs -o size=2m small $d; done\n"
-	    "mkdir disk/t-0; ln -s ../disk/t-0 data/t-0");
-	broker_restart(&broker, NULL);
-	run_with_retention_kit(two_disks[_i]);
+	broker.workers_may_die = true;
+	snprintf(script, sizeof(script), "%s%s\nput 50 || :; logbroker restart-worker 0; test $(count) -ge 1100", RETENTION_KIT,
+	    full_disks[_i]);
+	admin_run(&broker, script);
+	ck_assert(broker_wait_log(&broker, "logbroker trim frees space", ADMIN_WAIT_MS));
+	run_with_retention_kit("logbroker trim t --all --apply; await 'put 1'");
 }
 END_TEST
 
@@ -317,9 +305,7 @@ main(void)
 	tcase_add_test(tests, a_partition_on_a_full_second_disk_is_named);
 	tcase_add_test(tests, a_partition_that_cannot_be_created_names_the_resource);
 	tcase_add_loop_test(tests, retention_by_size_keeps_the_newest_records, 0, 2 * (sizeof(limits) / sizeof(limits[0])));
-	tcase_add_loop_test(tests, a_segment_above_the_limit_goes_when_the_disk_is_full, 0,
+	tcase_add_loop_test(tests, a_full_disk_removes_no_recent_record_and_the_message_names_trim, 0,
 	    sizeof(full_disks) / sizeof(full_disks[0]));
-	tcase_add_loop_test(tests, only_the_partitions_own_full_disk_removes_a_segment_above_the_limit, 0,
-	    sizeof(two_disks) / sizeof(two_disks[0]));
 	return broker_main(suite);
 }

@@ -51,7 +51,9 @@ powercut_full_retire(struct partition *partition)
 	struct partition_retire *retire;
 	bool flush_failed;
 
-	partition_retire_on_full_disk(partition, 0);
+	partition_retire(partition, 0);
+	if (partition_excess(partition) == PARTITION_SPARED)
+		partition_trim(partition, INT64_MAX);
 	while ((retire = partition_retire_begin(partition)) != NULL) {
 		partition_retire_run(retire);
 		if (partition_retire_finish(partition, retire, &flush_failed) == -1)

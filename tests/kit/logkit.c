@@ -21,6 +21,7 @@
 #include "worker/storage/index_file.h"
 #include "worker/storage/manifest.h"
 #include "worker/storage/retention.h"
+#include "worker/storage/segments.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/store.h"
 #include "worker/storage/syscalls.h"
@@ -949,7 +950,10 @@ logkit_retire(struct logkit *kit)
 	struct partition_retire *retire;
 	bool flush_failed;
 
-	partition_retire_on_full_disk(kit->p, clock_now_ns());
+	partition_retire(kit->p, clock_now_ns());
+	while (partition_excess(kit->p) != PARTITION_NO_EXCESS)
+		if (partition_retire_oldest(kit->p, 1) == -1)
+			return -1;
 	while ((retire = partition_retire_begin(kit->p)) != NULL) {
 		partition_retire_run(retire);
 		if (partition_retire_finish(kit->p, retire, &flush_failed) == -1)

@@ -522,7 +522,7 @@ START_TEST(bug_C11_held_below_the_new_log_start)
 	for (int i = 0; i < 3; i++)
 		ck_assert(fetch(&conns[i], i == 2 ? 5 : i, 1000000, 60000, 1000000));
 	ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
-	ck_assert_int_eq(partition_retire_on_full_disk(kit.p, clock_now_ns()), 1);
+	ck_assert_int_eq(partition_trim(kit.p, INT64_MAX), 1);
 	fetch_wake_below(&lane, partition_log_start(kit.p));
 	expect_error(&conns[0], CODEC_OFFSET_OUT_OF_RANGE);
 	expect_error(&conns[1], CODEC_OFFSET_OUT_OF_RANGE);

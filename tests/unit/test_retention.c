@@ -345,7 +345,7 @@ START_TEST(bug_A18_everything_removable_gone_and_the_numbers_stay)
 	begin(4, 0);
 	reopen_keeping(1, 0);
 	ck_assert_int_eq(retire_at(clock_now_ns()), 2);
-	ck_assert_int_eq(partition_retire_on_full_disk(kit.p, clock_now_ns()), 1);
+	ck_assert_int_eq(partition_trim(kit.p, INT64_MAX), 1);
 	run_jobs();
 	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 1);
 	for (int i = 0; i < 3; i++) {
@@ -645,7 +645,7 @@ START_TEST(beside_a_barrier_and_a_roll)
 	ck_assert_int_eq(retire_at(clock_now_ns()), 0);
 	partition_roll_run(roll);
 	ck_assert_int_eq(partition_roll_finish(kit.p, roll), 0);
-	ck_assert_int_eq(partition_retire_on_full_disk(kit.p, clock_now_ns()), 1);
+	ck_assert_int_eq(partition_trim(kit.p, INT64_MAX), 1);
 	ck_assert_int_eq(partition_retire_finish(kit.p, retire, &force_failed), 0);
 	ck_assert(has_segment(20) && !has_segment(10));
 	run_jobs();

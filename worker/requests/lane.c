@@ -7,6 +7,7 @@
 
 #include "common/room.h"
 #include "worker/recovery/replay.h"
+#include "worker/storage/file.h"
 #include "worker/storage/syscalls.h"
 
 enum { REPORT_INTERVAL_S = 10 };
@@ -210,6 +211,7 @@ lane_report(struct lane *lane, enum board_operation operation, int error, const 
 
 	lane_count_error(lane, operation);
 	if (log_limit_pass(&lane->log_limits[operation], (int64_t)REPORT_INTERVAL_S * CLOCK_NS_PER_S, more))
-		log_error("partition %s: %s: %s%s; %s%s", lane->name, what, strerror(error),
-		    room_explain(lane->worker->data_fd, error), advice, more);
+		log_error("partition %s: %s: %s%s; %s%s%s", lane->name, what, strerror(error),
+		    room_explain(lane->worker->data_fd, error), advice,
+		    file_is_disk_full(error) ? "; logbroker trim frees space" : "", more);
 }

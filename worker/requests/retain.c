@@ -5,7 +5,6 @@
 #include <stddef.h>
 
 #include "worker/requests/fetch.h"
-#include "worker/requests/shortage.h"
 #include "worker/storage/retention.h"
 #include "worker/storage/steps.h"
 
@@ -52,30 +51,14 @@ raised(struct lane *lane, int64_t segments, int64_t bytes)
 	tell_removed(lane);
 }
 
-/* Returns the number of segments that left the log, or -1 with errno. */
-static int64_t
-retire_segments(struct lane *lane)
-{
-	int64_t segments = partition_retire(lane->log, lane->worker->now_ns), more;
-
-	lane->sparing = partition_excess(lane->log) == PARTITION_SPARED;
-	if (segments == -1 || !lane->sparing || !shortage_is_disk_full(lane))
-		return segments;
-	more = partition_retire_on_full_disk(lane->log, lane->worker->now_ns);
-	if (more == -1)
-		return segments > 0 ? segments : -1;
-	log_warning("partition %s: the disk is full, so retention_bytes also removes a segment with recent records", lane->name);
-	lane->sparing = false;
-	return segments + more;
-}
-
 /* Once per process. A segment that is spared only until the waiting batches are written is not worth a line. */
 static void
 report_sparing(struct lane *lane)
 {
 	if (!lane->sparing || lane->sparing_reported || lane->to_write.first != NULL)
 		return;
-	log_info("partition %s: exceeds retention_bytes, but its oldest segment stays until newer records replace it", lane->name);
+	log_info("partition %s: exceeds retention_bytes, but its oldest segment stays until newer records replace it; "
+	    "logbroker trim removes it sooner", lane->name);
 	lane->sparing_reported = true;
 }
 
@@ -84,8 +67,9 @@ check(struct lane *lane)
 {
 	int64_t interval_ns = lane->topic->log.retention_check_interval_ms * CLOCK_NS_PER_MS;
 	int64_t bytes = partition_size_bytes(lane->log);
-	int64_t segments = retire_segments(lane);
+	int64_t segments = partition_retire(lane->log, lane->worker->now_ns);
 
+	lane->sparing = partition_excess(lane->log) == PARTITION_SPARED;
 	/* On the same beat as all others of that interval: one wake-up for all. */
 	lane->check_ns = (lane->worker->now_ns / interval_ns + 1) * interval_ns;
 	if (segments == -1)

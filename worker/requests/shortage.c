@@ -11,8 +11,6 @@
 enum {
 	/* Truncating a failed write frees a few blocks. This margin keeps them from ending the shortage. */
 	MARGIN_BYTES = 64 * 1024,
-	FULL_BYTES = 1024 * 1024,	/* a disk with less free space is full */
-	FULL_SHARE = 16,		/* on a small disk, this fraction of its size is the limit instead */
 	QUIET_S = 60,			/* a latch that cannot be measured ends this long after writing has resumed */
 };
 
@@ -76,20 +74,6 @@ shortage_note(struct lane *lane, int error)
 	lane->resumed_ns = 0;
 	if (error == ENOSPC || error == EDQUOT || error == EFBIG)
 		set_latch(lane, shortage, MAX(bytes, board_get(&lane->slot->latched_bytes)));
-	if (lane->sparing)
-		lane_check_retention(lane);
-}
-
-bool
-shortage_is_disk_full(struct lane *lane)
-{
-	enum board_shortage shortage = board_shortage(lane->slot);
-	struct room room;
-
-	if (shortage == BOARD_SPACE || shortage == BOARD_INODES || shortage == BOARD_QUOTA)
-		return true;
-	room = measure_room(lane);
-	return room.bytes >= 0 && room.bytes < MIN(FULL_BYTES, room.total_bytes / FULL_SHARE);
 }
 
 void

@@ -1,7 +1,7 @@
 /*
  * Publishes on the board that a partition refuses writes, and which resource ran out. Only a report: the next write is always
- * tried. A smaller write may still fit, so the report is latched until the refused write would fit too. Retention and recovery
- * ignore the latch. Loop thread only.
+ * tried. A smaller write may still fit, so the report is latched until the refused write would fit too. Recovery ignores
+ * the latch. Loop thread only.
  */
 #ifndef WORKER_SHORTAGE_H
 #define WORKER_SHORTAGE_H
@@ -10,9 +10,6 @@
 
 /* Reports that the lane refuses writes because of `error`. Call it while the refused records are still staged. */
 void shortage_note(struct lane *lane, int error);
-
-/* True if the lane refuses writes for lack of space, inodes or quota, or if almost no space is left. */
-bool shortage_is_disk_full(struct lane *lane);
 
 /* Reports that the lane accepts writes. */
 void shortage_clear(struct lane *lane);

@@ -28,9 +28,6 @@ struct partition_retire;
  */
 int64_t partition_retire(struct partition *partition, int64_t now_ns);
 
-/* The same, but it spares no segment. */
-int64_t partition_retire_on_full_disk(struct partition *partition, int64_t now_ns);
-
 /* The segments whose records all lie below a limit. */
 struct partition_cut {
 	int64_t log_start;	/* without them */
