@@ -119,7 +119,10 @@ START_TEST(a_step_ages_no_record_and_downtime_does)
 		produce(3);
 	}
 	broker_stop(&broker);
-	step_clock(8);
+	step_clock(4);
+	broker_restart(&broker, NULL);
+	broker_stop(&broker);
+	step_clock(4);
 	fd = session_reopen(NULL);
 	ck_assert(broker_wait(log_is_empty, &fd, SOON_MS));
 	session_close(fd);
@@ -196,6 +199,57 @@ START_TEST(a_boot_with_a_late_clock_ages_no_earlier_record)
 }
 END_TEST
 
+/* The first row stops cleanly. The clock is right again at the last boot. */
+START_TEST(a_boot_with_the_clock_far_ahead_ages_no_record)
+{
+	start_broker();
+	produce(4);
+	if (_i == 0)
+		broker_stop(&broker);
+	else
+		broker_kill(&broker);
+	step_clock(3650);
+	broker_restart(&broker, NULL);
+	produce(3);
+	kill_broker();
+	produce(3);
+	boot_after_step(-3650);
+	produce(3);
+	session_end();
+}
+END_TEST
+
+static bool
+is_seen_after(void *seconds)
+{
+	char path[BROKER_PATH_BYTES + 16];
+	struct stat st;
+
+	snprintf(path, sizeof(path), "%s/clock.seen", broker.data_dir);
+	return stat(path, &st) == 0 && st.st_mtime > *(time_t *)seconds;
+}
+
+/* Otherwise a crash after a quiet week would look like a long stop. */
+START_TEST(an_idle_broker_notes_each_hour_that_it_runs)
+{
+	time_t soon = time(NULL) + 3000;
+	pid_t worker;
+
+	clockhold_stop();
+	clockhold_resume();
+	start_broker();
+	worker = broker_worker_of(&broker, "t", 0);
+	broker_freeze_worker(&broker, worker);
+	clockhold_stop();
+	clockhold_advance(3601 * 1000);
+	clockhold_shift_wall(clock_path, 3601);
+	clockhold_resume();
+	broker_thaw_worker(&broker, worker);
+	ck_assert(broker_wait(is_seen_after, &soon, SOON_MS));
+	session_end();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -206,5 +260,7 @@ main(void)
 	tcase_add_loop_test(tests, a_trim_keeps_fresh_records_that_a_late_clock_dated, 0, sizeof(events) / sizeof(events[0]) + 1);
 	tcase_add_test(tests, a_trim_counts_downtime_but_no_step);
 	tcase_add_test(tests, a_boot_with_a_late_clock_ages_no_earlier_record);
+	tcase_add_loop_test(tests, a_boot_with_the_clock_far_ahead_ages_no_record, 0, 2);
+	tcase_add_test(tests, an_idle_broker_notes_each_hour_that_it_runs);
 	return broker_main(suite);
 }

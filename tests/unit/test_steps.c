@@ -15,6 +15,7 @@ static int64_t started_ns, started_wall_ms, stored_ms, stored_ns;
 /*
  * a: append    t: days pass      s: the clock steps by days    h: heartbeat
  * w: new worker    b: new broker    f: the next flush fails    x: a bit flips in the file
+ * r: the broker notes that it runs
  */
 static void
 play_event(char event, int64_t days)
@@ -27,7 +28,7 @@ play_event(char event, int64_t days)
 	} else if (event == 't' || event == 's') {
 		logkit_wall_ms += days * DAY_MS;
 		logkit_now_ns += event == 't' ? days * DAY_MS * CLOCK_NS_PER_MS : 0;
-	} else if (event == 'h' && steps_check()) {
+	} else if (event == 'r' || (event == 'h' && steps_check())) {
 		steps_save(kit.data_fd, 0);
 	} else if (event == 'f') {
 		logkit_set_fault((struct logkit_fault){ .call = CALL_FDATASYNC, .at = 1, .error = EIO, .aim = LOGKIT_AT_ALL });
@@ -80,8 +81,15 @@ static const struct {
 	{ "a t3 s30 h s-30 h b", 3 },
 	{ "a t3 s-30 h s30 h b", 3 },
 	{ "s-30 h a t3 s30 h b", 3 },
-	{ "s30 h s-30 h t5 a t3 b", 3 },
-	{ "a t3 s30 b", 33 },			/* no running broker saw the step */
+	{ "s30 h s-30 h t5 a t3 r b", 3 },
+	{ "a t3 s30 b", 33 },			/* without clock.seen, nothing shows the step */
+	{ "a t3 r s3650 b", 3 },
+	{ "a t3 r s3650 b r w t1 r b", 4 },
+	{ "a t3 r s3650 b f r b", 3 },
+	{ "a t3 r s3650 b r s-3650 b", 3 },
+	{ "a t3 r t7 b", 10 },
+	{ "a t3 r t8 b", 3 },
+	{ "a t30 r t1 b", 31 },
 	{ "a t3 s30 h s-30 b", 3 },		/* a reboot restores the clock */
 	{ "a t3 s-30 h s30 b", 3 },
 	{ "a t3 s-1 h b", 2 },			/* ambiguous */

@@ -13,6 +13,7 @@ enum {
 	/* Files that readers have open are looked at so often; what could not be removed is tried again no sooner. */
 	LOOK_AGAIN_NS = CLOCK_NS_PER_S,
 	REPORT_INTERVAL_S = 10,
+	CLOCK_SAVE_INTERVAL_S = 3600,	/* after a crash, the stop looks longer by up to this time */
 };
 
 static bool
@@ -199,6 +200,8 @@ struct saving {
 	const struct worker *worker;	/* NULL: the job is not running */
 };
 
+static int64_t clock_saved_ns;
+
 void
 retain_load_clock(const struct worker *worker)
 {
@@ -206,13 +209,14 @@ retain_load_clock(const struct worker *worker)
 	const struct board_worker *first = worker->boards[0].worker;
 
 	steps_load(worker->data_fd, board_get(&first->created_ns), board_get(&first->created_wall_ms));
+	retain_save_clock(worker);
+	clock_saved_ns = clock_now_ns();
 }
 
 void
 retain_save_clock(const struct worker *worker)
 {
-	if (steps_check())
-		steps_save(worker->data_fd, worker->number);
+	steps_save(worker->data_fd, worker->number);
 }
 
 static void
@@ -231,9 +235,11 @@ void
 retain_watch_clock(struct worker *worker)
 {
 	static struct saving saving;
+	bool is_due = steps_check() || worker->now_ns - clock_saved_ns >= CLOCK_SAVE_INTERVAL_S * (int64_t)CLOCK_NS_PER_S;
 
-	if (!steps_check() || saving.worker != NULL || worker->state != WORKER_SERVING)
+	if (!is_due || saving.worker != NULL || worker->state != WORKER_SERVING)
 		return;
+	clock_saved_ns = worker->now_ns;
 	saving = (struct saving){ .job = { .run = run_saving, .done = finish_saving }, .worker = worker };
 	jobs_submit(worker->jobs, &saving.job);
 }

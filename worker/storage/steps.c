@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/bytes.h"
@@ -18,12 +19,14 @@
 #include "worker/storage/syscalls.h"
 
 #define FILE_NAME "clock.steps"
+#define SEEN_NAME "clock.seen"
 
 enum {
 	STEPS_MAX = 64,
 	STEP_MIN_MS = 1000,	/* smaller steps add up until they exceed this */
 	NOTICE_MAX_MS = 10000,	/* a worker notices a step within this time, or is killed for its missed heartbeats */
 	READING_MAX_MS = 100,
+	STOP_MAX_MS = 7 * 86400 * 1000,	/* a longer stop counts as a step */
 	REPORT_INTERVAL_S = 60,
 	MAGIC_BYTES = 8,
 	HEADER_BYTES = 24,
@@ -216,9 +219,52 @@ read_file(int data_fd)
 	return n == -1 ? -1 : decode_steps(bytes, (size_t)n);
 }
 
+/* Returns the wall clock when a broker last ran here, or INT64_MAX if that is unknown. */
+static int64_t
+read_seen_ms(int data_fd)
+{
+	struct stat st;
+
+	if (fstatat(data_fd, SEEN_NAME, &st, AT_SYMLINK_NOFOLLOW) == -1)
+		return INT64_MAX;
+	return (int64_t)st.st_mtim.tv_sec * 1000 + st.st_mtim.tv_nsec / CLOCK_NS_PER_MS;
+}
+
+/* Removes a file that cannot be dated, because its old time would make the next short stop look long. */
+static void
+write_seen_ms(int data_fd, int64_t ms)
+{
+	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT }, { (time_t)(ms / 1000), (long)(ms % 1000) * CLOCK_NS_PER_MS } };
+	int fd = openat(data_fd, SEEN_NAME, O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0640);
+
+	if (fd == -1 || futimens(fd, times) == -1)
+		unlinkat(data_fd, SEEN_NAME, 0);
+	if (fd != -1)
+		close(fd);
+}
+
+/* Adds the step that the clock made while the broker was down, if there is one. */
+static void
+judge_stop(int64_t seen_ms, int64_t started_wall_ms)
+{
+	int64_t stepped_ms = steps.count > 0 ? steps.list[steps.count - 1].to_ms : 0;
+	int64_t stopped_ms = MAX(seen_ms, stepped_ms);
+
+	if (started_wall_ms < stepped_ms) {
+		add_step(stepped_ms, started_wall_ms);
+	} else if (started_wall_ms - stopped_ms > STOP_MAX_MS) {
+		log_info("the broker was down for %.0f days, or the clock is ahead; retention and trim do not count that time",
+		    (double)(started_wall_ms - stopped_ms) / 86400000);
+		add_step(stopped_ms, started_wall_ms);
+	}
+}
+
 void
 steps_load(int data_fd, int64_t started_ns, int64_t started_wall_ms)
 {
+	/* Read this first: another worker renews it after it has saved the step. */
+	int64_t seen_ms = read_seen_ms(data_fd);
+
 	memset(&steps, 0, sizeof(steps));
 	steps.watching = true;
 	if (read_file(data_fd) == -1) {
@@ -234,9 +280,7 @@ steps_load(int data_fd, int64_t started_ns, int64_t started_wall_ms)
 		return;
 	steps.run = started_ns;
 	steps.skew_ms = started_wall_ms - started_ns / CLOCK_NS_PER_MS;
-	/* The clock was set back while the broker was down. */
-	if (steps.count > 0 && started_wall_ms < steps.list[steps.count - 1].to_ms)
-		add_step(steps.list[steps.count - 1].to_ms, started_wall_ms);
+	judge_stop(seen_ms, started_wall_ms);
 }
 
 static size_t
@@ -271,8 +315,9 @@ write_file(int data_fd, int worker, const uint8_t *bytes, size_t size)
 	return error;
 }
 
-void
-steps_save(int data_fd, int worker)
+/* Returns 0, or -1 after logging the failure. */
+static int
+save_steps(int data_fd, int worker)
 {
 	static struct log_limit limit;
 	uint8_t bytes[FILE_MAX_BYTES];
@@ -286,11 +331,22 @@ steps_save(int data_fd, int worker)
 	pthread_mutex_unlock(&lock);
 	error = write_file(data_fd, worker, bytes, size);
 	if (error == 0)
-		return;
+		return 0;
 	pthread_mutex_lock(&lock);
 	steps.unsaved = true;
 	pthread_mutex_unlock(&lock);
 	if (log_limit_pass(&limit, (int64_t)REPORT_INTERVAL_S * CLOCK_NS_PER_S, more))
 		log_error("cannot write " FILE_NAME " in data_dir: %s; fix this before the broker stops, or the next start counts "
 		    "the clock step toward retention_age%s", strerror(error), more);
+	return -1;
+}
+
+void
+steps_save(int data_fd, int worker)
+{
+	int64_t now_ms = clock_wall_ms();
+
+	/* While a step is unsaved, the old time lets the next start find it again. */
+	if (!steps_check() || save_steps(data_fd, worker) == 0)
+		write_seen_ms(data_fd, now_ms);
 }

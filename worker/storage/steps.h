@@ -1,6 +1,7 @@
 /*
  * Steps of the wall clock that a running broker saw. Append times on disk are readings of the wall clock, and stay as
  * they were written. The steps translate them to the present clock, so that a step ages no record but downtime does.
+ * A stop of over a week looks like a boot with a wrong clock, so it counts as a step too.
  *
  * All workers see the same steps and share one file in the data directory. It exists only after a step.
  *
@@ -8,6 +9,8 @@
  *
  * Integers are big-endian. The skew is the wall clock minus the monotonic clock after the last step. It counts only
  * within the same run of the supervisor.
+ *
+ * The modification time of the empty file clock.seen says when a broker last ran. Without that file, no stop counts as a step.
  *
  * The state belongs to the process. After steps_load, any thread may call these functions.
  */
@@ -47,7 +50,10 @@ void steps_widen(int64_t *earliest_ms, int64_t *latest_ms);
 /* Checks the clock for a new step. Returns true if the file lacks a step. */
 bool steps_check(void);
 
-/* Replaces the file durably; logs a failure. Blocking; one call at a time. `worker` names the temporary file. */
+/*
+ * Stores new steps durably, and dates clock.seen; logs a failure. Blocking; one call at a time. `worker` names the temporary
+ * file.
+ */
 void steps_save(int data_fd, int worker);
 
 #endif
