@@ -45,6 +45,7 @@ struct child {
 	dev_t device;				/* of the data directory; 0 = unknown */
 	int64_t slow_disk_ns;			/* when any of its processes last waited for a slow disk; 0 = never */
 	struct slow_flushes slow_flushes;
+	bool stop_waits;			/* the broker stops, but the logs are between two processes */
 	bool unclean;
 	int64_t restarts[RESTART_REASON_COUNT];
 	struct child_restart_told last;
@@ -474,6 +475,34 @@ on_old_timer(evutil_socket_t fd, short what, void *context)
 	incarnation_kill(child->old, RESTART_BY_KILL);
 }
 
+/* ---- the stop ---- */
+
+/* A process that has released the logs writes no clean-stop marker. Its successor does, once it has received START. */
+static bool
+is_handing_over(const struct child *child)
+{
+	if (child->replace.state != REPLACE_SUCCEEDING)
+		return child->replace.state == REPLACE_DRAINING;
+	return child->current != NULL && (!incarnation_started(child->current) || incarnation_behind(child->current));
+}
+
+static void
+advance_stop(struct child *child)
+{
+	if (!child->stop_waits || is_handing_over(child))
+		return;
+	child->stop_waits = false;
+	note_why(child, "the broker stops");
+	replace_event(child, REPLACE_STOP);
+	step(child, RESTART_STOP);
+	/*
+	 * Nobody takes its connections over any more: closed here, whatever their clients send then would destroy the answers
+	 * that are on their way. And it forces what nobody may have taken over.
+	 */
+	if (child->old != NULL && incarnation_tell_stop(child->old) == 0)
+		limit_old(child);
+}
+
 /* ---- what its processes say ---- */
 
 static const char *
@@ -525,8 +554,12 @@ on_said(void *context, struct incarnation *incarnation, const struct report *rep
 {
 	struct child *child = context;
 
-	if (incarnation == child->current)
-		return current_said(child, report);
+	if (incarnation == child->current) {
+		const char *wrong = current_said(child, report);
+
+		advance_stop(child);
+		return wrong;
+	}
 	/* The old one may have asked to be replaced at the last moment; anything else is out of turn for both. */
 	if (incarnation == child->replacement && report->kind == REPORT_HELLO)
 		replace_event(child, REPLACE_HELLO);
@@ -605,7 +638,7 @@ bury_current(struct child *child)
 	forget_ends(child);
 	board_clear_gauges(board_of(child));
 	/* One that was told START has opened its logs; before that it is killed by us, and has lost nothing. */
-	if (stopping && incarnation_started(dead) && incarnation_wait_status(dead) != 0)
+	if ((stopping || child->stop_waits) && incarnation_started(dead) && incarnation_wait_status(dead) != 0)
 		child->unclean = true;
 	if (!stopping)
 		count_restart(child, incarnation_reason(dead));
@@ -664,6 +697,7 @@ on_gone(void *context, struct incarnation *incarnation)
 		bury_replacement(child);
 	else
 		bury_old(child);
+	advance_stop(child);
 	child->shared->changed(child->shared->context, child);
 }
 
@@ -744,23 +778,17 @@ child_reaped(struct child *child, pid_t pid, int wait_status)
 void
 child_stop(struct child *child)
 {
-	note_why(child, "the broker stops");
-	replace_event(child, REPLACE_STOP);
-	step(child, RESTART_STOP);
-	/*
-	 * Nobody takes its connections over any more: closed here, whatever their clients send then would destroy the answers
-	 * that are on their way. And it forces what nobody may have taken over.
-	 */
-	if (child->old != NULL && incarnation_tell_stop(child->old) == 0)
-		limit_old(child);
+	child->stop_waits = true;
+	advance_stop(child);
 }
 
 int64_t
 child_stop_limit_ns(const struct child *child)
 {
 	int64_t old_ns = child->old == NULL ? 0 : grace_ns(incarnation_drain_timeout_ms(child->old));
+	int64_t drain_ns = child->replace.state == REPLACE_NONE ? 0 : child->replace.drain_limit_ns;
 
-	return old_ns > child->restart.stop_limit_ns ? old_ns : child->restart.stop_limit_ns;
+	return drain_ns + (old_ns > child->restart.stop_limit_ns ? old_ns : child->restart.stop_limit_ns);
 }
 
 static void

@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/kit/admin.h"
 #include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 
@@ -421,6 +422,30 @@ START_TEST(D03_large_answer_is_sent_to_its_end)
 }
 END_TEST
 
+/* The frozen worker finds the orders to drain and to stop together. After a restart, it has nothing to flush. */
+START_TEST(a_stop_during_a_replacement_leaves_the_clean_stop_marker)
+{
+	pid_t pid;
+
+	start("drain_timeout = 60s\n", NULL);
+	admin_run(&broker, "echo a | logbroker -b unix:$PWD/sock produce t/0");
+	broker_stop(&broker);
+	broker_restart(&broker, NULL);
+	broker.workers_may_die = true;
+	pid = owner();
+	broker_freeze(pid);
+	admin_run(&broker, "sed -i s/60s/61s/ broker.ini");
+	ck_assert_int_eq(kill(broker.pid, SIGHUP), 0);
+	admin_wait_page(&broker, "/status.json", "\"replacement\":\"draining\"");
+	ck_assert_int_eq(kill(broker.pid, SIGTERM), 0);
+	admin_wait_page(&broker, "/status.json", "\"stopping\":true");
+	ck_assert_int_eq(kill(pid, SIGCONT), 0);
+	ck_assert_int_eq(broker_wait_exit(&broker, CHANGE_MS), 0);
+	admin_run(&broker, "grep -q t-0 data/worker-0.stopped; grep -q t-1 data/worker-0.stopped");
+	broker_end(&broker);
+}
+END_TEST
+
 /* The broker stops meanwhile: what has been announced is sent all the same. */
 START_TEST(D03_stop_while_the_old_worker_still_sends)
 {
@@ -793,6 +818,7 @@ add_tests(TCase *tc)
 	tcase_add_test(tc, D03_requests_behind_a_held_fetch_travel_in_a_memfd);
 	tcase_add_test(tc, D03_large_answer_is_sent_to_its_end);
 	tcase_add_test(tc, D03_stop_while_the_old_worker_still_sends);
+	tcase_add_test(tc, a_stop_during_a_replacement_leaves_the_clean_stop_marker);
 	tcase_add_test(tc, D03_stop_while_a_client_of_the_old_worker_asks_for_more);
 	tcase_add_test(tc, D03_reader_that_does_not_read_is_cut_at_drain_timeout);
 	tcase_add_test(tc, D03_pipelined_producers_and_newcomers_do_not_notice);
