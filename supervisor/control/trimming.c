@@ -55,8 +55,8 @@ explain_failure(const struct message_trimmed *answer, char *why)
 		    "cannot flush the new log start or remove the files, so a restart may bring records back",
 		    "check the disk and the broker's log, then repeat the command" },
 		[MESSAGE_TRIM_NOT_WIPED] = {
-		    "the records are removed, but copies may stay in a journal that another partition needs",
-		    "mend that partition as the broker's log says, then repeat the command" },
+		    "the records are removed, but copies may stay in a journal that is damaged, undeletable or still needed",
+		    "delete worker-*.journal.damaged in data_dir, or do what the broker's log says; then repeat the command" },
 	};
 
 	if (answer->outcome == MESSAGE_TRIM_BEYOND_END)

@@ -180,6 +180,37 @@ START_TEST(a_damaged_journal_is_named_and_kept)
 }
 END_TEST
 
+#define TRIM_FAILS "logbroker trim a --all --apply >out 2>&1 || status=$?; test $status = 7; grep 'copies may stay' out\n"
+
+START_TEST(a_trim_fails_until_a_damaged_journal_is_deleted)
+{
+	start_journaled();
+	cut_power();
+	admin_run(&broker, "for f in data/*.journal; do printf damage | dd of=$f conv=notrunc status=none; done");
+	broker_restart(&broker, &config);
+	session_restart();
+	admin_run(&broker, TRIM_FAILS "rm data/*.damaged; logbroker trim a --all --apply");
+	session_end();
+}
+END_TEST
+
+/* A mount point cannot be unlinked. */
+START_TEST(a_trim_fails_until_an_undeletable_journal_is_deleted)
+{
+	if (!procs_may_mount()) {
+		unit_skip("cannot mount");
+		return;
+	}
+	start_journaled();
+	cut_power();
+	admin_run(&broker, "for f in data/*.journal; do mount --bind $f $f; done");
+	broker_restart(&broker, &config);
+	admin_run(&broker, "trap 'umount -q data/*.journal || :' EXIT\n" TRIM_FAILS
+	    "umount data/*.journal; rm data/*.journal; logbroker trim a --all --apply");
+	session_end();
+}
+END_TEST
+
 START_TEST(a_failed_log_is_reopened_from_the_journal)
 {
 	procs_start_with_badsync(&broker, &config);
@@ -400,6 +431,8 @@ main(void)
 	tcase_add_test(tests, records_survive_a_change_of_workers);
 	tcase_add_test(tests, the_journal_waits_for_a_topic_that_is_not_configured);
 	tcase_add_test(tests, a_damaged_journal_is_named_and_kept);
+	tcase_add_test(tests, a_trim_fails_until_a_damaged_journal_is_deleted);
+	tcase_add_test(tests, a_trim_fails_until_an_undeletable_journal_is_deleted);
 	tcase_add_test(tests, a_failed_log_is_reopened_from_the_journal);
 	tcase_add_loop_test(tests, a_worker_reads_the_journal_of_another_only_if_partitions_have_moved, 0, 2);
 	tcase_add_test(tests, a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space);

@@ -43,9 +43,11 @@ enum replay_verdict replay_judge(int data_fd, const struct journal_entry *run);
 /* Like replay_judge, but writes and flushes the records before it returns REPLAY_NEEDED. Only for the owner of the log. */
 enum replay_verdict replay_apply(int data_fd, const struct journal_entry *run, const struct replay_options *options);
 
+#define REPLAY_DAMAGED_SUFFIX ".damaged"
+
 /*
  * Removes the files that no log needs; a damaged one gets the suffix ".damaged" instead. `reporter` may be NULL. Returns the name
- * of a file that a log still needs, borrowed from `set`, or NULL.
+ * of a file that a log still needs or that cannot be removed, borrowed from `set`, or NULL.
  */
 const char *replay_sweep(int data_fd, const struct journal_set *set, const struct replay_reporter *reporter);
 

@@ -91,7 +91,8 @@ run_remove(struct job *job)
 	struct journaling_file *file = find_file(job);
 
 	journal_close(&file->journal);
-	journal_remove(file->worker->data_fd, file->journal.name);
+	if (journal_remove(file->worker->data_fd, file->journal.name) == -1)
+		memcpy(file->undeleted, file->journal.name, sizeof(file->undeleted));
 	file->error = 0;
 }
 
@@ -166,6 +167,8 @@ finish_file_job(struct job *job)
 	struct journaling_file *file = find_file(job);
 	struct worker *worker = file->worker;
 
+	if (file->undeleted[0] != '\0')
+		memcpy(worker->kept_journal, file->undeleted, sizeof(worker->kept_journal));
 	file->state = JOURNALING_OPEN;
 	file->joins = 0;
 	file->empty_ns = worker->now_ns + (int64_t)IDLE_WIPE_S * CLOCK_NS_PER_S;

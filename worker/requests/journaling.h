@@ -45,6 +45,7 @@ struct journaling_file {
 	struct journal journal;
 	int64_t new_bytes;		/* the size for a new file */
 	int64_t wipe_position;		/* a reset overwrites the dropped entries from here on */
+	char undeleted[JOURNAL_NAME_BYTES];	/* the name of a file that the job could not remove, or "" */
 	int error;			/* errno of the last job */
 	int64_t duration_ns;
 };

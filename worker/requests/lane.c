@@ -85,10 +85,11 @@ lane_create_all(struct worker *worker)
 void
 lane_sweep_journals(struct worker *worker)
 {
-	const char *needed = replay_sweep(worker->data_fd, &worker->inherited,
+	const char *kept = replay_sweep(worker->data_fd, &worker->inherited,
 	    &(struct replay_reporter){ .data_dir = worker->data_dir, .topics = &worker->topics, .worker = worker->number });
 
-	snprintf(worker->kept_journal, sizeof(worker->kept_journal), "%s", needed != NULL ? needed : "");
+	if (kept != NULL)
+		snprintf(worker->kept_journal, sizeof(worker->kept_journal), "%s", kept);
 }
 
 /* The marker omits a log that has failed or could not be opened, so the next start recovers that one. */

@@ -1,10 +1,14 @@
 /* See trim.h. On a full disk the first roll may fail; it is tried again after the sealed segments are gone. */
 #include "worker/requests/trim.h"
 
+#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "worker/recovery/replay.h"
 #include "worker/requests/fetch.h"
 #include "worker/requests/rolling.h"
 #include "worker/storage/steps.h"
@@ -187,6 +191,41 @@ keeps_inherited_journal(const struct worker *worker)
 	return faccessat(worker->data_fd, worker->kept_journal, F_OK, 0) == 0;
 }
 
+/* Returns true also if data_dir cannot be listed. */
+static bool
+find_damaged_journal(int data_fd)
+{
+	int fd = openat(data_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	DIR *dir = fd == -1 ? NULL : fdopendir(fd);
+	bool found = false;
+
+	if (dir == NULL) {
+		if (fd != -1)
+			close(fd);
+		return true;
+	}
+	for (const struct dirent *entry; !found && (entry = readdir(dir)) != NULL;)
+		found = fnmatch("worker-*.journal" REPLAY_DAMAGED_SUFFIX, entry->d_name, 0) == 0;
+	closedir(dir);
+	return found;
+}
+
+/* Any earlier worker may have set one aside. The trims that end in one loop turn share a listing. */
+static bool
+has_damaged_journal(struct worker *worker)
+{
+	static int64_t listed_ns = -1;
+	static bool found;
+
+	if (listed_ns != worker->now_ns) {
+		listed_ns = worker->now_ns;
+		worker_begin_disk_call(worker);
+		found = find_damaged_journal(worker->data_fd);
+		worker_end_disk_call(worker);
+	}
+	return found;
+}
+
 static void
 await_wipe(struct lane *lane)
 {
@@ -194,7 +233,10 @@ await_wipe(struct lane *lane)
 
 	if (error == EINPROGRESS)
 		return;
-	finish_trim(lane, error != 0 || keeps_inherited_journal(lane->worker) ? MESSAGE_TRIM_NOT_WIPED : MESSAGE_TRIM_DONE, 0);
+	if (error != 0 || keeps_inherited_journal(lane->worker) || has_damaged_journal(lane->worker))
+		finish_trim(lane, MESSAGE_TRIM_NOT_WIPED, 0);
+	else
+		finish_trim(lane, MESSAGE_TRIM_DONE, 0);
 }
 
 void

@@ -83,7 +83,7 @@ struct worker {
 	int32_t lane_count;
 	struct journaling journaling;
 	struct journal_set inherited;	/* journals of earlier workers; kept if a log did not open at the start */
-	char kept_journal[JOURNAL_NAME_BYTES];	/* one of them that a log still needed at the last sweep, or  */
+	char kept_journal[JOURNAL_NAME_BYTES];	/* the last journal that was needed or could not be removed, or "" */
 	int64_t inherited_ns;		/* when they were last read */
 
 	int64_t now_ns;			/* CLOCK_MONOTONIC, fresh at each step of a turn */

@@ -177,10 +177,11 @@ journal_close(struct journal *journal)
 	journal->frame = NULL;
 }
 
-void
+int
 journal_remove(int data_fd, const char *name)
 {
-	if (syscalls.unlink(data_fd, name) == -1 ? errno != ENOENT : syscalls.fsync(data_fd) == -1)
-		log_warning("%s: cannot remove this obsolete journal: %s. Check the disk and the permissions", name,
-		    strerror(errno));
+	if (syscalls.unlink(data_fd, name) == -1 ? errno == ENOENT : syscalls.fsync(data_fd) == 0)
+		return 0;
+	log_warning("%s: cannot remove this obsolete journal: %s. Check the disk and the permissions", name, strerror(errno));
+	return -1;
 }

@@ -90,7 +90,7 @@ int journal_wipe(struct journal *journal, int64_t from);
 /* Closes the journal, but does not remove its file. Idempotent. */
 void journal_close(struct journal *journal);
 
-/* Durably removes a journal whose segments are flushed. Logs a failure, which endangers no record. */
-void journal_remove(int data_fd, const char *name);
+/* Durably removes a journal whose segments are flushed. Returns 0, or -1 after logging a failure, which endangers no record. */
+int journal_remove(int data_fd, const char *name);
 
 #endif
