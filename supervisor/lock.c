@@ -57,7 +57,6 @@ keep_configured_path(struct lock *lock, const char *data_dir)
 static int
 make_directory(struct lock *lock, const char *data_dir)
 {
-	sandbox_warn_private(data_dir, "systemd deletes all records when the service stops; set data_dir = /var/lib/logbroker");
 	if (mkdir(data_dir, 0750) == 0)
 		log_info("created the data directory %s", data_dir);
 	else if (errno != EEXIST) {

@@ -29,6 +29,7 @@
 #include "common/service/process.h"
 #include "common/service/ready.h"
 #include "common/service/reserve.h"
+#include "common/service/sandbox.h"
 #include "common/service/spawn.h"
 #include "common/service/systemd.h"
 #include "supervisor/claims.h"
@@ -168,9 +169,20 @@ warn_of_owner(const struct lock *lock)
 		    st.st_uid, st.st_uid, st.st_gid, lock->data_dir);
 }
 
+static bool
+is_temporary(const struct broker *broker)
+{
+	return broker->dev.directory[0] != '\0';
+}
+
 static int
 take_lock(struct broker *broker)
 {
+	if (!is_temporary(broker) && sandbox_is_private(broker->settings.data_dir)) {
+		log_error("cannot start: %s is in the service's private /tmp (PrivateTmp=): systemd deletes all records when the "
+		    "service stops; set data_dir = /var/lib/logbroker", broker->settings.data_dir);
+		return EXIT_FAILURE;
+	}
 	switch (lock_take(&broker->lock, broker->settings.data_dir)) {
 	case LOCK_TAKEN:
 		warn_of_owner(&broker->lock);
@@ -333,12 +345,6 @@ stop(struct broker *broker)
 	crew_announce_stop(broker->crew);
 	if (!gateway_stop(broker->gateway))
 		stop_workers(broker);
-}
-
-static bool
-is_temporary(const struct broker *broker)
-{
-	return broker->dev.directory[0] != '\0';
 }
 
 static void

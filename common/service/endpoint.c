@@ -309,7 +309,9 @@ open_unix(struct endpoints *endpoints, const char *path, mode_t mode)
 	endpoint->path = strdup(path);
 	if (endpoint->path == NULL || asprintf(&endpoint->text, "unix:%s", path) < 0)
 		goto fail;
-	sandbox_warn_private(path, "other programs cannot reach this socket; put it in /run/logbroker");
+	if (sandbox_is_private(path))
+		log_warning("%s is in the service's private /tmp (PrivateTmp=): other programs cannot reach this socket; "
+		    "put it in /run/logbroker", path);
 	lock = lock_directory(path);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd < 0 || bind_unix(fd, &name, mode, endpoint) != 0)

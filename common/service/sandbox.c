@@ -10,8 +10,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/log.h"
-
 static bool
 is_within(const char *path, const char *directory)
 {
@@ -83,11 +81,10 @@ is_private(const char *resolved)
 	return found;
 }
 
-void
-sandbox_warn_private(const char *path, const char *consequence)
+bool
+sandbox_is_private(const char *path)
 {
 	char resolved[PATH_MAX];
 
-	if (resolve_existing(path, resolved) && is_private(resolved))
-		log_warning("%s is in the service's private /tmp (PrivateTmp=): %s", path, consequence);
+	return resolve_existing(path, resolved) && is_private(resolved);
 }

@@ -2,6 +2,8 @@
 #ifndef COMMON_SANDBOX_H
 #define COMMON_SANDBOX_H
 
+#include <stdbool.h>
+
 /* Returns advice to append to the message that `path` could not be used, or "". Keeps errno. */
 const char *sandbox_advice(const char *path, int error);
 
@@ -11,7 +13,7 @@ const char *sandbox_advice(const char *path, int error);
  */
 const char *sandbox_explain_owner(const char *path, int error);
 
-/* Logs a warning with `consequence` when `path`, which need not exist, is in the unit's private /tmp or /var/tmp. */
-void sandbox_warn_private(const char *path, const char *consequence);
+/* Returns true if `path`, which need not exist, is in the unit's private /tmp or /var/tmp. */
+bool sandbox_is_private(const char *path);
 
 #endif

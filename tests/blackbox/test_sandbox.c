@@ -17,7 +17,7 @@ static const struct {
 	{ "control = srv/x\n", "ReadWritePaths=", 1, false },
 	{ "listen = 127.0.0.1:0, unix:tmp/x\n", "private /tmp (PrivateTmp=): other programs cannot reach", 1, true },
 	{ "control = tmp/missing/x\n", "private /tmp", 1, false },
-	{ "data_dir = tmp/logs\n", "private /tmp (PrivateTmp=): systemd deletes", 1, true },
+	{ "data_dir = tmp/logs\n", "private /tmp (PrivateTmp=): systemd deletes", 1, false },
 	{ "control = tmp/shared/x\ndata_dir = tmp2\n", "private /tmp", 0, true },
 };
 
