@@ -1,6 +1,6 @@
 pkglibexec_PROGRAMS += logbroker-journal
 logbroker_journal_SOURCES = %D%/boots.c %D%/boots.h %D%/cursor.c %D%/cursor.h %D%/entries.c %D%/entries.h %D%/main.c \
-	%D%/target.c %D%/target.h
+	%D%/privacy.c %D%/privacy.h %D%/target.c %D%/target.h
 logbroker_journal_LDADD = liblogbroker.la libcommon.a
 
 EXTRA_DIST += etc/logbroker-journal.service.in

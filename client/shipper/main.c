@@ -12,6 +12,7 @@
 
 #include "client/shipper/boots.h"
 #include "client/shipper/entries.h"
+#include "client/shipper/privacy.h"
 #include "common/container.h"
 
 enum { SWEEP_INTERVAL_S = 2, WAIT_MS = 1000 };
@@ -107,6 +108,7 @@ main(int argc, char **argv)
 	signal(SIGCHLD, SIG_DFL);	/* an inherited SIG_IGN would discard exit statuses */
 	container_allow_termination();
 	target_open(&target, argv[1]);
+	privacy_require_rule(&target);
 	boots.arguments = argv + 3;
 	boots_resume(&boots);
 	copy_backlog(&boots);

@@ -99,7 +99,7 @@ a_killed_gateway_sends_nothing_later() {
 
 # The shipper's next start would send the entry again. The shipper has connected when its journalctl opens the pipe.
 a_killed_shipper_sends_nothing_later() {
-	start_broker
+	topics=$'t = 1\n[log]\nallow_read = 127.0.0.0/8' start_broker
 	mkfifo output
 	PATH=$mocks:$PATH logbroker-journal "$address" t 2>shipper.err &
 	client=$!

@@ -9,7 +9,8 @@ set -u
 . "$(dirname "$0")/../kit/skip.sh"
 
 PATH=$PATH:/lib/systemd
-topics='t = 2'
+rule=$'[log]\nallow_read = 127.0.0.0/8'
+topics=$'t = 2\n'$rule
 mocks=$(realpath "$(dirname "$0")/shipper")
 
 # write_entries FIRST LAST [FIELD]: creates journal/FIRST.journal, as a boot of its own unless $boot names one.
@@ -213,7 +214,7 @@ it_resumes_after_a_record_that_names_no_machine() {
 
 # Stores boot 50, then boot 1, whose entries are older. Each record fills a segment.
 store_two_boots_in_small_segments() {
-	local topics=$'t = 1\n[log]\nsegment_bytes = 1KiB\nretention_check_interval = 20ms' padding
+	local topics=$'t = 1\n'$rule$'\nsegment_bytes = 1KiB\nretention_check_interval = 20ms' padding
 	padding=EXTRA=$(printf %0400d 0)
 	start_broker
 	write_entries 50 51 "$padding"
@@ -239,7 +240,7 @@ a_boot_that_retention_has_removed_repeats_with_a_warning() {
 	stop_broker
 }
 
-# strace stops the shipper before its third request, when it has read only the first record.
+# strace stops the shipper before its third sendmsg, when it has read only the first record.
 it_goes_on_when_retention_overtakes_its_first_read() {
 	store_two_boots_in_small_segments
 	strace -D -o trace -e trace=sendto,sendmsg -e inject=sendto,sendmsg:error=EINTR:signal=STOP:when=3 \
@@ -334,6 +335,22 @@ a_missing_write_right_stops_it_before_the_first_entry() {
 	stop_broker
 }
 
+# The printed lines get the name of this user.
+a_topic_without_rules_gets_no_entry_until_the_printed_lines_are_added() {
+	address=unix:$PWD/sock
+	topics='t = 1' start_broker
+	echo '{"__CURSOR":"s=1","MESSAGE":"1"}' >output
+	PATH=$mocks:$PATH start_shipper
+	fails_with 1 'has no access rules'
+	[ -z "$(logbroker consume t)" ]
+	sed -n "s/user:logbroker-journal.*/user:$UID/; s/^    //p" shipper.err >>broker.ini
+	logbroker reload >/dev/null
+	PATH=$mocks:$PATH start_shipper
+	fails_with 1 'journalctl has exited'
+	logbroker consume t | cmp - output
+	stop_broker
+}
+
 unusable_targets_are_refused() {
 	local target status text
 	start_broker
@@ -360,6 +377,7 @@ the_help_explains_the_arguments() {
 check the_help_explains_the_arguments
 check a_missing_write_right_stops_it_before_the_first_entry
 check a_warning_of_journalctl_is_printed_once
+check a_topic_without_rules_gets_no_entry_until_the_printed_lines_are_added
 check unusable_targets_are_refused
 if hash journalctl systemd-journal-remote jq; then
 	check it_ships_all_boots_and_resumes_despite_false_cursors_and_foreign_records

@@ -1,5 +1,6 @@
 """The shell recipes of the manual."""
 
+import os
 import threading
 from pathlib import Path
 
@@ -94,7 +95,8 @@ ROWS = [
     Row("journal", Session(JOURNAL, "enable --now"), JournalWriter(endless=True),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
         edits={"systemctl enable --now logbroker-journal": "logbroker-journal 127.0.0.1:9092 journal --directory=journal"},
-        command="while :; do sh example; sleep 5; done", topic="journal", partitions=1, needs=(JOURNAL_REMOTE, "journalctl")),
+        command="while :; do sh example; sleep 5; done", topic="journal", partitions=1, needs=(JOURNAL_REMOTE, "journalctl"),
+        ini=f"[topic journal]\nallow_read = 127.0.0.0/8, user:{os.getuid()}"),
     through_tls("tls-produce", Writer(), "produce --retry --wait-for-space events",
                 expect(restart=SURVIVES, kill=REPEATS, frozen=ENDS, slow=SURVIVES, lost=REPEATS, full=SURVIVES)),
     through_tls("tls-follow", Follower(), "follow --from earliest events",

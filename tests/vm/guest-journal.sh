@@ -20,6 +20,8 @@ each_journal_entry_is_shipped_once() {
 }
 
 the_journal_unit_ships_the_whole_journal() {
+	printf '[topic journal]\nallow_read = 127.0.0.1\n' >>/etc/logbroker/broker.ini
+	systemctl reload logbroker
 	systemctl enable --now logbroker-journal
 	each_journal_entry_is_shipped_once
 }
