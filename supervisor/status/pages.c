@@ -136,6 +136,9 @@ partition_health(struct page *page, int *count, const struct pages_view *view, c
 	counters_read_slot(view, topic, partition, &slot);
 	switch (slot.state) {
 	case BOARD_OPEN:
+		if (board_get(&slot.board->lacks_records) != 0)
+			reason(page, count, "partition %s-%d: a segment is missing or damaged; restore it, or run logbroker repair",
+			    topic->name, (int)partition);
 		break;
 	case BOARD_CLOSED:
 		reason(page, count, "partition %s-%d: closed, could not be opened or trusted", topic->name, (int)partition);
@@ -170,6 +173,9 @@ pages_check(const struct pages_view *view, int64_t since_ns, struct evbuffer *to
 	int count = 0;
 
 	data_dir_health(&page, &count, view);
+	if (view->old_program)
+		reason(&page, &count, "logsupervisor was replaced on disk, and cannot start workers of another release; "
+		    "restart the service");
 	for (int32_t i = 0; i < view->topics->group_count; i++)
 		worker_health(&page, &count, view, i, since_ns);
 	if (view->gateway.unhealthy)

@@ -198,6 +198,7 @@ status_collect(struct status *status, struct pages_view *view)
 		.started_ns = status->started_ns,
 		.ready = crew_ready(status->crew),
 		.stopping = crew_stopping(status->crew),
+		.old_program = runs_old_program(getpid()),
 		.data_free_bytes = status->data_free_bytes,
 		.data_total_bytes = status->data_total_bytes,
 		.connections = handover_connections(status->handover),

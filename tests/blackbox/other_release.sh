@@ -40,6 +40,8 @@ the_old_worker_serves_until_the_restart() {
 	start_installed logsupervisor logworker
 	workers=$(find_child logworker)
 	install_other_release
+	has_status 3 logbroker status --check >check.err 2>&1
+	grep -q 'restart the service' check.err
 	has_status 3 logbroker restart-worker 0 2>tool.err
 	grep -qF "$refusal" tool.err
 	grep -qF "$refusal; the old process keeps serving" broker.err
@@ -48,6 +50,7 @@ the_old_worker_serves_until_the_restart() {
 	stop_broker
 	start_broker
 	[ "$(logbroker consume t)" = a ]
+	logbroker status --check >/dev/null
 	stop_broker
 }
 

@@ -1,5 +1,6 @@
 /* How verify, the start and repair react when the manifest and the directory differ: see logsupervisor(8), FILES. */
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "tests/kit/admin.h"
@@ -106,8 +107,16 @@ expect_finding(const struct row *row)
 }
 
 static void
+expect_health(bool is_well)
+{
+	admin_run(&broker, is_well ? "logbroker status --check" :
+	    "logbroker status --check >out 2>&1 || status=$?; test $status = 3; grep 'partition t-0' out");
+}
+
+static void
 expect_reaction(int fd, const struct row *row)
 {
+	expect_health(row->records != NULL && strchr(row->records, 'x') == NULL);
 	if (row->records == NULL)
 		produce_at(fd, CLOSED);
 	else
@@ -139,9 +148,28 @@ START_TEST(each_difference_from_the_manifest_has_its_reaction)
 		fd = session_reopen(NULL);
 		ck_assert_int_eq(broker_count_log(&broker, " error "), 0);
 		expect_records(fd, row->remedied);
+		expect_health(true);
 	}
 	produce_at(fd, 8);
 	run_in_partition("exits 0 logbroker verify -o json .; test -s manifest; test ! -e *.log.tmp; ! grep wrong_list $out");
+	session_close(fd);
+}
+END_TEST
+
+START_TEST(a_segment_that_a_read_misses_fails_the_check_until_it_leaves_the_log)
+{
+	int fd = session_open(&(struct broker_config){ .log = "segment_bytes = 1KiB\n" });
+
+	for (int i = 0; i < 5; i++)
+		produce_at(fd, i);
+	close(fd);
+	broker_stop(&broker);
+	fd = session_reopen(NULL);
+	run_in_partition("rm " S0 ".log");
+	expect_records(fd, "xxx++");
+	expect_health(false);
+	admin_run(&broker, "logbroker trim t --all --apply");
+	expect_health(true);
 	session_close(fd);
 }
 END_TEST
@@ -179,5 +207,6 @@ main(void)
 		tcase_add_loop_test(tests, each_difference_from_the_manifest_has_its_reaction, i, i + 1);
 	}
 	tcase_add_test(unit_add_case(suite, "removal", 120), an_interrupted_removal_is_finished);
+	tcase_add_test(unit_add_case(suite, "read", 120), a_segment_that_a_read_misses_fails_the_check_until_it_leaves_the_log);
 	return broker_main(suite);
 }

@@ -87,6 +87,8 @@ take_sealed(struct partition *p, const struct survey *survey, int64_t published_
 		sealed->span_ms = (int32_t)entry->span_ms;
 		sealed->last_append_ns = monotonic_ns(entry->last_append_ms);
 		sealed->reported = survey->sealed[i] == SURVEY_MISSING;
+		partition_set_short(p, sealed, sealed->reported ||
+		    (survey->sealed[i] == SURVEY_RESIZED && sealed->bytes < entry->bytes));
 		if (survey->sealed[i] == SURVEY_INTACT && entry->end < manifest_base_at(manifest, i + 1))
 			sealed->gap_base = entry->end;
 	}

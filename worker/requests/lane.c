@@ -196,6 +196,7 @@ lane_publish(struct lane *lane)
 	    partition_durable_end(lane->log));
 	board_set(&lane->slot->size_bytes, partition_size_bytes(lane->log));
 	board_set(&lane->slot->segments, partition_segments(lane->log));
+	board_set(&lane->slot->lacks_records, partition_lacks_records(lane->log));
 	board_set(&lane->slot->unsynced_bytes, partition_unforced_bytes(lane->log));
 }
 
