@@ -119,6 +119,19 @@ def readers_continue_at_each_target_without_checksums(scene: Scene) -> None:
     try_each_target(scene)
 
 
+@rule(53, **ALL_LANGUAGES, partitions=1)
+def readers_continue_in_a_partition_that_seek_has_added(scene: Scene) -> None:
+    readers = make_readers(scene, *ALL_KINDS)
+    append(scene, "old", [2])
+    read_whole_log(scene, readers)
+    scene.set_partitions(3)
+    append(scene, "new", [1, 2, 4])
+    log = scene.log()
+    for reader in readers:
+        reader.seek("events/2 --to 3 --apply")
+        reader.gets(select(log, (2, 0, 3)), "after the seek")
+
+
 @rule(53, **ALL_LANGUAGES)
 def readers_miss_nothing_after_a_restore(scene: Scene) -> None:
     rewind_after_a_restore(scene)
