@@ -119,7 +119,7 @@ ROWS = [
     Row("log-service", Session(PAGE, "--framing none"), Follower(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=ENDS.saying("records are gone"),
                restore=ENDS.saying("not the log that the position was taken from")),
-        edits=SHORT_LINGER | {"$HOME/": "", "@0 otlp": "@0 events"}, needs=("curl",),
+        edits=SHORT_LINGER | {"$HOME/": "", ".pos otlp": ".pos events"}, needs=("curl",),
         setup=lambda case: case.serve('exec "$TOP/tests/examples/log_service.py" 4318 >>stdout', 4318)),
 ]
 

@@ -35,7 +35,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from fnmatch import fnmatch
 from functools import partial
@@ -59,11 +59,22 @@ CASE_SECONDS = 600
 CASES_PER_PROCESSOR = 14  # the cases mostly wait
 
 
+def find_stale_rows(rows: list[Row]) -> Iterator[str]:
+    """Yields a message for each row that no longer fits its example."""
+    for row in rows:
+        try:
+            row.check()
+            row.texts()
+        except LookupError as error:
+            yield f"{row.name}: {error}"
+
+
 def run_guard(families: list[ModuleType]) -> list[tuple[str, str]]:
-    """Returns one failure if an example has no row."""
+    """Returns one failure if an example has no row, or a row is stale."""
     sources = [source for family in families for row in family.ROWS for source in row.sources()]
     sources += [source for family in families for source in getattr(family, "EXEMPT", {})]
     messages = [*check_rules(), *find_strays(sources), *find_unsafe_units(), *find_times_without_date(), *find_wasteful_followers()]
+    messages += find_stale_rows([row for family in families for row in family.ROWS])
     return [("guard", "\nFAIL ".join(["see below", *messages]))] if messages else []
 
 
