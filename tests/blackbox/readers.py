@@ -37,13 +37,14 @@ DONE, PARTLY, COMMAND_FAILED = 0, 7, 10
 
 # A record is "PARTITION-OFFSET PADDING", and a line of the ledger has that name and the padding's length. The environment names the
 # records at which a reader pauses, waits for the file "released", or fails. With an argument, it handles only one record.
+# The wait also ends when an interrupted campaign removes its directory.
 READERS = {
     "sh": """
 while read -r name padding; do
     [ "$name" != "$PAUSE_AT" ] || sleep "$PAUSE_SECONDS"
     if [ "$name" = "$HOLD_AT" ]; then
         : >held
-        until [ -e released ]; do sleep 0.01; done
+        while [ -e held ] && [ ! -e released ]; do sleep 0.01; done
     fi
     [ "$name" != "$FAIL_BEFORE" ] || exit 1
     echo "$name ${#padding}" >>ledger
@@ -62,7 +63,7 @@ for line in sys.stdin:
         time.sleep(float(os.environ["PAUSE_SECONDS"]))
     if name == os.getenv("HOLD_AT"):
         open("held", "w").close()
-        while not os.path.exists("released"):
+        while os.path.exists("held") and not os.path.exists("released"):
             time.sleep(0.01)
     if name == os.getenv("FAIL_BEFORE"):
         sys.exit(1)
@@ -303,7 +304,10 @@ def main() -> int:
     signal.signal(signal.SIGINT, signal.default_int_handler)  # the readers would inherit an ignored SIGINT
     with ThreadPoolExecutor(4) as pool:
         passed = list(pool.map(lambda case: case.run(seed, scale), cases))
-    return 0 if all(passed) else 1
+    if all(passed):
+        return 0
+    print(f"run again with LOGBROKER_TEST_SEED={seed} LOGBROKER_TEST_SCALE={scale}")
+    return 1
 
 
 if __name__ == "__main__":
