@@ -149,7 +149,8 @@ hand_over(struct produce *produce, const struct framing_record *record, const ui
 	if (place == NULL)
 		return LB_WOULD_BLOCK;
 	if (partition >= 0)
-		code = lb_topic_send_to(produce->topic, partition, record->payload, record->size, account_take_receipt, place, error);
+		code = lb_topic_send_to(produce->topic, partition, record->payload, record->size,
+		    account_take_receipt, place, error);
 	else
 		code = lb_topic_send(produce->topic, key, key_bytes, record->payload, record->size, account_take_receipt, place, error);
 	if (code != LB_OK)
@@ -234,7 +235,8 @@ take_record(struct produce *produce, const char *input, struct framing_record *r
 	settle_route(produce, &record->route);
 	key = record->route.key;
 	key_bytes = record->route.key_bytes;
-	has_key = delimiter == NULL || framing_cut_key(produce->options->framing, record, delimiter, strlen(delimiter), &key, &key_bytes);
+	has_key = delimiter == NULL ||
+	    framing_cut_key(produce->options->framing, record, delimiter, strlen(delimiter), &key, &key_bytes);
 	if (!has_key || record->size == 0)
 		say_bad_record(produce, input, record, has_key);
 	else if (record->route.partition >= produce->partition_count)
