@@ -10,8 +10,8 @@
 #ifndef CLIENT_START_H
 #define CLIENT_START_H
 
-#include "client/tool/fingerprint.h"
 #include "client/tool/options.h"
+#include "client/tool/positions/fingerprint.h"
 #include "client/tool/progress.h"
 
 struct start {

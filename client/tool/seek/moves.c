@@ -6,8 +6,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "client/tool/fingerprint.h"
-#include "client/tool/follower.h"
+#include "client/tool/positions/fingerprint.h"
+#include "client/tool/positions/follower.h"
 #include "client/tool/verb.h"
 
 struct planner {

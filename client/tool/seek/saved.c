@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
-#include "client/tool/follower.h"
+#include "client/tool/positions/follower.h"
+#include "client/tool/positions/shares.h"
 #include "client/tool/seek/holders.h"
-#include "client/tool/shares.h"
 
 enum { NAME_BYTES = PATH_MAX + 32, OPEN_FLAGS = O_CLOEXEC | O_NONBLOCK | O_NOCTTY };
 

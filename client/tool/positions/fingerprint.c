@@ -1,5 +1,5 @@
 /* See fingerprint.h. */
-#include "client/tool/fingerprint.h"
+#include "client/tool/positions/fingerprint.h"
 
 #include "common/record.h"
 

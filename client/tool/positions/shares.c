@@ -1,5 +1,5 @@
 /* See shares.h. */
-#include "client/tool/shares.h"
+#include "client/tool/positions/shares.h"
 
 #include <sys/param.h>
 #include <sys/stat.h>

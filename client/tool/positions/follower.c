@@ -1,5 +1,5 @@
 /* See follower.h. */
-#include "client/tool/follower.h"
+#include "client/tool/positions/follower.h"
 
 #include <sys/param.h>
 

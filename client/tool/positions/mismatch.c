@@ -1,11 +1,11 @@
 /* See mismatch.h. */
-#include "client/tool/mismatch.h"
+#include "client/tool/positions/mismatch.h"
 
 #include <inttypes.h>
 #include <string.h>
 
 #include "client/shared/tool.h"
-#include "client/tool/fingerprint.h"
+#include "client/tool/positions/fingerprint.h"
 #include "client/tool/selection.h"
 #include "common/clock.h"
 
