@@ -12,7 +12,7 @@
 #include "common/clock.h"
 #include "supervisor/status/counters.h"
 
-enum { BUCKET_BITS = 15 };
+enum { BUCKET_BITS = 17 };	/* a bucket for each row of the roster; only the used ones are touched */
 
 struct gone_row {
 	struct roster_entry entry;	/* as last seen; entry.gone is true if the last update has not seen it */
@@ -195,12 +195,14 @@ gone_update(const struct pages_view *view)
 		if (entry.role == ROSTER_READER && entry.name[0] != '\0')
 			copy_reader(view, &entry);
 	absent = move_absent_to_front(gone);
-	gone->gone_count = absent > 0 ? select_rows(view, gone->rows, absent) : 0;
+	gone->gone_count = 0;
 	if (absent == 0)
 		return;
+	for (size_t i = 0; i < gone->count; i++)
+		*find_bucket(gone, &gone->rows[i].entry) = 0;
+	gone->gone_count = select_rows(view, gone->rows, absent);
 	memmove(gone->rows + gone->gone_count, gone->rows + absent, (gone->count - absent) * sizeof(*gone->rows));
 	gone->count -= absent - gone->gone_count;
-	memset(gone->buckets, 0, sizeof(*gone->buckets) << BUCKET_BITS);
 	for (size_t i = 0; i < gone->count; i++)
 		link_row(gone, &gone->rows[i]);
 }
