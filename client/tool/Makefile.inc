@@ -5,9 +5,7 @@ libverb_a_SOURCES = \
 	%D%/selection.c %D%/selection.h %D%/verb.c %D%/verb.h
 # The verbs that talk to a broker.
 logbroker_SOURCES += \
-	%D%/account.c %D%/account.h %D%/ages.c %D%/ages.h %D%/checkpoint.c %D%/checkpoint.h %D%/clients.c %D%/command.c \
-	%D%/command.h %D%/complete.c %D%/complete.h %D%/consume.c %D%/expect.c %D%/expect.h \
-	%D%/init.c %D%/init.h %D%/logbroker.c %D%/operate.c %D%/printer.c %D%/printer.h \
-	%D%/produce.c %D%/progress.c %D%/progress.h %D%/textfile.c %D%/textfile.h %D%/timestamps.c %D%/timestamps.h \
-	%D%/drain.c %D%/drain.h %D%/start.c %D%/start.h \
-	%D%/topics.c %D%/underway.c %D%/underway.h %D%/waiting.c %D%/waiting.h %D%/wear.h
+	%D%/account.c %D%/account.h %D%/ages.c %D%/ages.h %D%/checkpoint.c %D%/checkpoint.h %D%/clients.c %D%/complete.c \
+	%D%/complete.h %D%/consume.c %D%/expect.c %D%/expect.h %D%/init.c %D%/init.h %D%/logbroker.c %D%/operate.c %D%/produce.c \
+	%D%/start.c %D%/start.h %D%/textfile.c %D%/textfile.h %D%/timestamps.c %D%/timestamps.h %D%/topics.c %D%/underway.c \
+	%D%/underway.h %D%/waiting.c %D%/waiting.h %D%/wear.h

@@ -1,6 +1,6 @@
 /*
  * `logbroker consume`, `replay`, `follow` and `tail`: a subscription, with different defaults, whose batches go to
- * printer.c. progress.c keeps the checkpoint.
+ * printer.c or runner.c. progress.c keeps the checkpoint.
  */
 #include <sys/param.h>
 #include <sys/resource.h>
@@ -13,8 +13,9 @@
 #include <unistd.h>
 
 #include "client/shared/output.h"
-#include "client/tool/printer.h"
-#include "client/tool/progress.h"
+#include "client/tool/delivery/printer.h"
+#include "client/tool/delivery/progress.h"
+#include "client/tool/delivery/runner.h"
 #include "client/tool/selection.h"
 #include "client/tool/start.h"
 #include "client/tool/timestamps.h"
@@ -43,8 +44,8 @@ struct consume {
 	struct waiting waiting;
 	struct wear wear;
 	struct timestamps timestamps;
-	struct command command;
 	struct printer printer;
+	struct runner runner;
 	bool starting;			/* the next position from the subscription is a partition's start */
 	int result;			/* enum tool_exit of a failure on our side */
 	int64_t waited_ns;		/* for the broker, since the last batch or part of an answer */
@@ -160,12 +161,13 @@ static int
 deliver(void *context, const struct lb_batch *batch)
 {
 	struct consume *consume = context;
+	bool runs_command = consume->options->exec != NULL && batch->record_count > 0;
 
 	verb_end_lookup();
 	consume->starting = false;
 	consume->waited_ns = 0;
 	say_skipped(batch);
-	if (!printer_deliver(&consume->printer, batch)) {
+	if (!(runs_command ? runner_deliver(&consume->runner, batch) : printer_deliver(&consume->printer, batch))) {
 		if (consume->printer.result != TOOL_DONE)
 			consume->result = consume->printer.result;
 		return -1;
@@ -460,7 +462,8 @@ run(struct consume *consume)
 		lb_subscription_grow_fetches(consume->subscription);
 	result = turn(consume);
 	verb_end_lookup();
-	printer_end(&consume->printer);
+	if (consume->options->exec == NULL)
+		printer_close_array(&consume->printer);
 	if (start_finish(&consume->start) != 0)
 		result = TOOL_INTERNAL;
 	if (progress_finish(&consume->progress, is_over(consume) || result != TOOL_DONE) != 0)
@@ -479,7 +482,7 @@ prepare_command(struct consume *consume)
 	if (!options->exec_batch && (options->read_linger_ms >= 0 || options->max_bytes_given))
 		tool_say("--exec runs the command for each record, also with %s; for whole batches, use --exec-batch",
 		    options->max_bytes_given ? "--max-bytes" : "--linger");
-	if (command_prepare(&consume->command, options->exec_batch ? "--exec-batch" : "--exec", options->exec) != 0)
+	if (command_prepare(&consume->runner.command, options->exec_batch ? "--exec-batch" : "--exec", options->exec) != 0)
 		return TOOL_INTERNAL;
 	return TOOL_DONE;
 }
@@ -487,7 +490,7 @@ prepare_command(struct consume *consume)
 int
 verb_consume(const struct options *options)
 {
-	struct consume consume = { .options = options };
+	struct consume consume = { .options = options, .runner.printer = &consume.printer };
 	int result = read_operand(&consume, options->operands[0]);
 
 	if (result != TOOL_DONE)
@@ -503,7 +506,7 @@ verb_consume(const struct options *options)
 		goto end;
 	output_watch_name(&consume.output);
 	consume.printer = (struct printer){ .options = options, .output = &consume.output, .progress = &consume.progress,
-		.timestamps = &consume.timestamps, .command = &consume.command, .left = options->count };
+		.timestamps = &consume.timestamps, .left = options->count };
 	raise_descriptor_limit();
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
@@ -514,7 +517,7 @@ verb_consume(const struct options *options)
 	timestamps_reset(&consume.timestamps);
 end:
 	free(consume.partitions);
-	command_free(&consume.command);
+	command_free(&consume.runner.command);
 	output_free(&consume.output);
 	progress_close(&consume.progress);
 	return result;

@@ -10,9 +10,9 @@
 #ifndef CLIENT_START_H
 #define CLIENT_START_H
 
+#include "client/tool/delivery/progress.h"
 #include "client/tool/options.h"
 #include "client/tool/positions/fingerprint.h"
-#include "client/tool/progress.h"
 
 struct start {
 	/* The caller sets these, and zeroes the rest. */

@@ -35,11 +35,13 @@ static const struct script scripts[] = {
 	    "seq 7 | logbroker produce t\n"
 	    "logbroker consume --checkpoint cp --max-bytes 27 --exec-batch 'read n; echo $n' t 2>err; echo exit $?; positions\n"
 	    "grep -c warning err; grep -c 'stop this reader and run logbroker seek .* t/0 --to 0$' err; cat err >&2",
-	    "1\n4\n7\nexit 0\n7\n1\n1\n", "t/0: the command of --exec-batch read only 2 of 6 bytes, but offsets 0 to 2 count as read" },
+	    "1\n4\n7\nexit 0\n7\n1\n1\n",
+	    "t/0: the command of --exec-batch read only 2 of 6 bytes, but offsets 0 to 2 count as read" },
 	{ "the warning also sees other framings, and a command that seeks back",
 	    "seq 7 | logbroker produce t\n"
 	    "warns() { logbroker consume t \"$@\" 2>&1 | grep -c 'read only'; }\n"
-	    "warns --exec-batch 'bash -c read'; warns -o jsonl --exec-batch 'read r'; warns --framing len32 --exec-batch 'dd bs=5 count=1'",
+	    "warns --exec-batch 'bash -c read'; warns -o jsonl --exec-batch 'read r'\n"
+	    "warns --framing len32 --exec-batch 'dd bs=5 count=1'",
 	    "1\n1\n1\n", NULL },
 	{ "a command that reads all, reads nothing, reopens its input or fails causes no such warning",
 	    "seq 7 | logbroker produce t\n"
@@ -131,7 +133,8 @@ static const struct script scripts[] = {
 	    "seq 3 | logbroker produce t; ulimit -S -n 200\n"
 	    "show='ls /proc/self/fd; ulimit -n; sh -c \"kill -PIPE \\$\\$\"; echo $?'\n"
 	    "env --default-signal=PIPE sh -c \"$show\" >expected\n"
-	    "env --ignore-signal=CHLD logbroker consume --checkpoint cp --exec-batch \"$show\" t >out; echo exit $?; diff expected out",
+	    "env --ignore-signal=CHLD logbroker consume --checkpoint cp --exec-batch \"$show\" t >out\n"
+	    "echo exit $?; diff expected out",
 	    "exit 0\n", NULL },
 	{ "an empty command is refused",
 	    "logbroker consume --exec-batch ' ' t; echo exit $?",

@@ -1,5 +1,5 @@
 /* Which bytes of a pipe count as processed. */
-#include "client/tool/drain.h"
+#include "client/tool/delivery/drain.h"
 
 #include <sys/socket.h>
 

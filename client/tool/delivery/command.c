@@ -1,7 +1,7 @@
 /*
  * The command of --exec or --exec-batch: see command.h.
  */
-#include "client/tool/command.h"
+#include "client/tool/delivery/command.h"
 
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -120,9 +120,9 @@ command_start(struct command *command, const struct command_input *input)
 
 	set_variables(input);
 	/* fork would copy the page tables of all fetched records for each command. posix_spawn cannot set a limit. */
-	pid = vfork();
+	pid = vfork();	/* NOLINT(clang-analyzer-security.insecureAPI.vfork): the child keeps our user */
 	if (pid == 0)
-		become_command(command, input->fd, &error);
+		become_command(command, input->fd, &error);	/* NOLINT(clang-analyzer-unix.Vfork): it allocates nothing */
 	if (pid < 0) {
 		tool_say("%s: cannot run the command: %s", command->option, tool_explain(errno));
 		return -1;

@@ -1,7 +1,7 @@
 /*
  * Which records count as read: see progress.h.
  */
-#include "client/tool/progress.h"
+#include "client/tool/delivery/progress.h"
 
 #include <sys/param.h>
 
@@ -132,22 +132,35 @@ save_if_due(struct progress *progress, bool at_once)
 	return 0;
 }
 
+static int
+write_and_save(struct progress *progress, bool at_once)
+{
+	do {
+		if (output_ready_bytes(progress->output) > 0)
+			drain_write(&progress->drain, progress->output);
+		if (progress->count > 0)
+			drain_measure(&progress->drain, progress->output);
+		if (move_positions(progress) != 0 || save_if_due(progress, at_once) != 0)
+			return -1;
+	} while (output_ready_bytes(progress->output) > 0);
+	return 0;
+}
+
+int
+progress_flush(struct progress *progress)
+{
+	return write_and_save(progress, false);
+}
+
 int
 progress_update(struct progress *progress, bool at_once)
 {
-	struct output *output = progress->output;
-
-	do {
-		if (output_ready_bytes(output) > 0)
-			drain_write(&progress->drain, output);
-		if (progress->count > 0)
-			drain_measure(&progress->drain, output);
-		if (is_holding(progress) && progress->drain.taken_bytes >= MAX(output->limit_bytes, output->written_bytes))
-			output->limit_bytes = progress->end_bytes;
-		if (move_positions(progress) != 0 || save_if_due(progress, at_once) != 0)
-			return -1;
-	} while (output_ready_bytes(output) > 0);
-	return 0;
+	if (write_and_save(progress, at_once) != 0)
+		return -1;
+	if (!is_holding(progress) || progress->drain.taken_bytes < progress->output->written_bytes)
+		return 0;
+	progress->output->limit_bytes = progress->end_bytes;
+	return write_and_save(progress, at_once);
 }
 
 int
@@ -206,6 +219,7 @@ progress_finish(struct progress *progress, bool ended)
 	if (move_positions(progress) != 0 || save_if_due(progress, true) != 0)
 		return -1;
 	if (progress->count > 0 && !tool_stopped() && !progress->output->failed)
-		tool_say("the reader of standard output has exited; the next run repeats the records that it may not have processed");
+		tool_say("the reader of standard output has exited; "
+		    "the next run repeats the records that it may not have processed");
 	return 0;
 }

@@ -10,7 +10,7 @@
 
 #include "client/shared/output.h"
 #include "client/tool/checkpoint.h"
-#include "client/tool/drain.h"
+#include "client/tool/delivery/drain.h"
 
 struct progress {
 	struct checkpoint checkpoint;	/* its path is NULL without --checkpoint */
@@ -35,6 +35,8 @@ int progress_start(struct progress *progress, int32_t partition, int64_t offset)
 int progress_add(struct progress *progress, int32_t partition, const struct lb_record *record);
 /* Flushes the output, and moves the positions past the records that were read. Saves them once a second, or now if `at_once`. */
 int progress_update(struct progress *progress, bool at_once);
+/* An update while more records follow: the newest one stays in the buffer. */
+int progress_flush(struct progress *progress);
 /* The time to the next update; -1: none is needed. */
 int progress_timeout_ms(const struct progress *progress);
 /*

@@ -1,5 +1,5 @@
 /* See drain.h. */
-#include "client/tool/drain.h"
+#include "client/tool/delivery/drain.h"
 
 #include <sys/ioctl.h>
 #include <sys/param.h>
@@ -35,8 +35,8 @@ drain_open(struct drain *drain, const struct output *output)
 	if (output->fd < 0 || fstat(output->fd, &file) != 0)
 		return;
 	/* A sandbox may lack the ioctl. */
-	drain->is_socket = has_socket_option(output->fd, SO_DOMAIN, AF_UNIX) && has_socket_option(output->fd, SO_TYPE, SOCK_STREAM) &&
-	    ioctl(output->fd, SIOCOUTQ, &(int){ 0 }) == 0;
+	drain->is_socket = has_socket_option(output->fd, SO_DOMAIN, AF_UNIX) &&
+	    has_socket_option(output->fd, SO_TYPE, SOCK_STREAM) && ioctl(output->fd, SIOCOUTQ, &(int){ 0 }) == 0;
 	drain->is_pipe = drain->is_socket || S_ISFIFO(file.st_mode);
 }
 
@@ -100,7 +100,9 @@ drain_write(struct drain *drain, struct output *output)
 		output_flush(output);
 		return;
 	}
-	sigaction(SIGALRM, &(struct sigaction){ .sa_handler = ignore_alarm }, NULL);
+	/* Not earlier: until the first record, the alarm limits the lookup of the broker's name. */
+	if (drain->written_ns == 0)
+		sigaction(SIGALRM, &(struct sigaction){ .sa_handler = ignore_alarm }, NULL);
 	setitimer(ITIMER_REAL, &(struct itimerval){ .it_value.tv_usec = PAUSE_MAX_MS * 1000L }, NULL);
 	output_write_once(output);
 	setitimer(ITIMER_REAL, &(struct itimerval){ .it_value.tv_usec = 0 }, NULL);
