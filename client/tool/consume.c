@@ -423,8 +423,9 @@ judge_failure(const struct consume *consume)
 		tool_say("to continue after the missing records, read with --on-gap earliest%s",
 		    consume->options->read_linger_ms > 0 ? "; retention must keep records for longer than --linger" : "");
 	if (failure->code == LB_GAP && consume->options->checkpoint != NULL)
-		tool_say("to skip only these, run %s %s/%d --to %" PRId64, verb_format_seek(consume->options, consume->options->checkpoint),
-		    consume->topic, failure->partition, failure->offset + failure->skipped);
+		tool_say("to skip only these, run %s %s/%d --to %" PRId64,
+		    verb_format_seek(consume->options, consume->options->checkpoint), consume->topic, failure->partition,
+		    failure->offset + failure->skipped);
 	if (failure->code == LB_LOST && lb_subscription_position(consume->subscription, failure->partition) >= 0)
 		return TOOL_TIMEOUT;
 	return result;

@@ -302,7 +302,8 @@ options_read(int argc, char **argv, const struct verb *verbs, const struct verb 
 		tool_say("usage: logbroker [options] VERB ... (logbroker -h lists the verbs)");
 		return OPTIONS_WRONG;
 	}
-	if (((*verb)->bit & (VERB_PRODUCE | VERB_BENCH | VERB_TRIM | VERB_SEEK)) != 0 && options->operand_count >= (*verb)->operands_min)
+	if (((*verb)->bit & (VERB_PRODUCE | VERB_BENCH | VERB_TRIM | VERB_SEEK)) != 0 &&
+	    options->operand_count >= (*verb)->operands_min)
 		wish = split_partition(options->operands[(*verb)->operands_min - 1], options);
 	if (wish == OPTIONS_RUN)
 		wish = options_check_rules(*verb, options);

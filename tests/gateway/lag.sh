@@ -505,7 +505,8 @@ a_new_checkpoint_is_reported_once() {
 a_failed_command_names_the_seek_that_skips_its_records() {
 	start_with 't = 2'
 	write 3 t/1
-	fails_with 10 't/1: the command of --exec-batch exited with status 1; offsets 0 to 2' consume --checkpoint job --exec-batch false t
+	fails_with 10 't/1: the command of --exec-batch exited with status 1; offsets 0 to 2' \
+	    consume --checkpoint job --exec-batch false t
 	sh -c "$(sed -n 's/.*to skip them all, run //p' report.err) --apply" >out 2>seek.err
 	echo next | logbroker produce -a forced t/1
 	[ "$(logbroker consume --checkpoint job --exec-batch cat t)" = next ]
