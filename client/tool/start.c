@@ -59,8 +59,9 @@ starts_by_time(const struct start *start)
 void
 start_choose(struct start *start, struct lb_subscription_options *how)
 {
-	static const enum lb_start starts[] = { [OPTIONS_FROM_EARLIEST] = LB_START_EARLIEST, [OPTIONS_FROM_LATEST] = LB_START_LATEST,
-		[OPTIONS_FROM_OFFSET] = LB_START_OFFSET, [OPTIONS_FROM_LAST] = LB_START_BEFORE_END };
+	static const enum lb_start starts[] = { [OPTIONS_FROM_EARLIEST] = LB_START_EARLIEST,
+		[OPTIONS_FROM_LATEST] = LB_START_LATEST, [OPTIONS_FROM_OFFSET] = LB_START_OFFSET,
+		[OPTIONS_FROM_LAST] = LB_START_BEFORE_END };
 	const struct checkpoint *checkpoint = &start->progress->checkpoint;
 
 	start->resumes = start->options->from == OPTIONS_FROM_CHECKPOINT && !checkpoint_is_empty(checkpoint);
@@ -91,8 +92,8 @@ start_attach(struct start *start, struct lb_subscription *subscription)
 static void
 say_first_run(const struct start *start, const struct lb_topic_metadata *topic)
 {
-	static const char *const verbs[] = { [OPTIONS_FROM_EARLIEST] = "starts before the", [OPTIONS_FROM_LATEST] = "leaves out the",
-		[OPTIONS_FROM_LAST] = "starts near the end of the" };
+	static const char *const verbs[] = { [OPTIONS_FROM_EARLIEST] = "starts before the",
+		[OPTIONS_FROM_LATEST] = "leaves out the", [OPTIONS_FROM_LAST] = "starts near the end of the" };
 	const struct options *options = start->options;
 	int64_t count = 0;
 	char *path;
@@ -142,7 +143,8 @@ start_load(struct start *start, int32_t partition)
 		return -2;
 	/* An offset usually comes from one partition, and skips unrelated records in the others. */
 	if (start->loaded == 2 && options->from == OPTIONS_FROM_OFFSET && options->from_number > 0)
-		tool_say("--from %" PRId64 " applies to each partition; for only one, write %s/N", options->from_number, start->topic);
+		tool_say("--from %" PRId64 " applies to each partition; for only one, write %s/N", options->from_number,
+		    start->topic);
 	if (!start->resumes)
 		return -1;
 	if (checkpoint_get(checkpoint, partition) >= 0)
@@ -193,7 +195,7 @@ note_fingerprint(struct start *start, const struct fingerprint_request *request)
 		return;
 	lb_subscription_expect(start->subscription, request->partition, &request->found, NULL);
 	if (checkpoint_get(checkpoint, request->partition) == request->next) {
-		progress_start(start->progress, request->partition, request->next);	/* only schedules a save, so it cannot fail */
+		progress_start(start->progress, request->partition, request->next);	/* schedules a save; it cannot fail here */
 		checkpoint->positions[request->partition].last = request->found;
 	}
 }

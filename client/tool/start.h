@@ -1,11 +1,12 @@
 /*
  * Decides where a consumer starts in each partition, and keeps that start with its fingerprint.
  *
- *   the checkpoint has a position                at that position
- *   it has none for this partition, but others   at offset 0, so that removed records are a gap; after a run with -p, at the log start
- *   it is new, or there is none                  as --from or --since says
+ *   the checkpoint has a position     at that position
+ *   it lacks only this partition      at offset 0, so that removed records are a gap; after a run with -p, at the log start
+ *   it is new, or there is none       as --from or --since says
  *
- * Only --from earliest and --from OFFSET replace a saved position. Functions that return int return 0, or -1 after an error message.
+ * Only --from earliest and --from OFFSET replace a saved position.
+ * Functions that return int return 0, or -1 after an error message.
  */
 #ifndef CLIENT_START_H
 #define CLIENT_START_H
