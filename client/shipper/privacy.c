@@ -115,5 +115,6 @@ privacy_require_rule(const struct target *target)
 	    "    allow_read = user:logbroker-journal, group:adm\n"
 	    "    allow_write = user:logbroker-journal, user:root\n"
 	    "These rules need a Unix socket: add unix:/run/logbroker/sock to listen, restart the broker, and set LOGBROKER_ADDR "
-	    "to that address in 'systemctl edit logbroker-journal'. On TCP, list IP addresses instead", target->topic, target->topic);
+	    "to that address in 'systemctl edit logbroker-journal'. On TCP, list IP addresses instead",
+	    target->topic, target->topic);
 }
