@@ -173,7 +173,7 @@ class Load:
         self.consumers: list[subprocess.Popen[bytes]] = []
         self.start_consumer("tool", BUILD / "logbroker", "-b", self.broker.address, "consume", "--to", "never", "--linger", "100ms",
                             "--checkpoint", self.directories["tool"] / "position",
-                            "--exec", "echo $LOGBROKER_PARTITION $LOGBROKER_OFFSET $LOGBROKER_NEXT_OFFSET", "kept")
+                            "--exec-batch", "echo $LOGBROKER_PARTITION $LOGBROKER_OFFSET $LOGBROKER_NEXT_OFFSET", "kept")
         self.start_consumer("library", sys.executable, "-Bc", CONSUMER, self.broker.kept_url, self.directories["library"])
         self.start_thread(self.trim, random.Random(chance.random()))
         for partition in PARTITIONS:
