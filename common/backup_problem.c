@@ -3,7 +3,8 @@
 
 const struct backup_problem_row backup_problems[BACKUP_PROBLEM_COUNT] = {
 	[BACKUP_STOPPED] = { "stopped", true, "its writer was stopped" },
-	[BACKUP_MISMATCH] = { "mismatch", true, "its writer has exited, because the destination, password or logs do not fit its state" },
+	[BACKUP_MISMATCH] = { "mismatch", true,
+		"its writer has exited, because the destination, password or logs do not fit its state" },
 	[BACKUP_UNREACHABLE] = { "unreachable", true, "the destination is unreachable, failing or full" },
 	[BACKUP_DENIED] = { "denied", true, "the destination refuses requests; check its name and the key" },
 	[BACKUP_VANISHED] = { "vanished", true, "the destination has no folder of this backup; mount its disk" },

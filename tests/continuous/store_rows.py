@@ -17,8 +17,18 @@ from functools import partial
 
 sys.dont_write_bytecode = True
 from store import BUSY, DENIED, NOT_FOUND, Cut, Fault, LostAnswer, Request  # noqa: E402
-from store_kit import OTHER_PASSWORD, PASSWORD, TOP, Program, Site  # noqa: E402
-from store_kit import expect_status, finish, list_children, open_site, passes  # noqa: E402
+from store_kit import (  # noqa: E402
+    OTHER_PASSWORD,
+    PASSWORD,
+    TOP,
+    Program,
+    Site,
+    expect_status,
+    finish,
+    list_children,
+    open_site,
+    passes,
+)
 from store_sftp import serve_sftp  # noqa: E402
 
 PLAIN, CRYPT, BOTH = ["plain"], ["crypt"], ["plain", "crypt"]
