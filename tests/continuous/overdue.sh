@@ -7,8 +7,8 @@ set -u
 . "$(dirname "$0")/kit.sh"
 
 status_has() {
-	logbroker status -o json >status
-	tr -d ' \n' <status | grep -qE -- "$1"
+	logbroker status -o json >out
+	tr -d ' \n' <out | grep -qE -- "$1"
 }
 
 report() {
@@ -32,9 +32,9 @@ a_dead_backup_is_overdue_after_a_restart() {
 	shift_clock 0
 	start_broker
 	status_has '"overdue":true'
-	logbroker status >status
-	grep -q '^backup  *10d 0h old; no report' status
-	grep -q '^NOTICE  *no complete backup' status
+	exits 0 status
+	grep -q '^backup  *10d 0h old; no report' out
+	grep -q '^NOTICE  *no complete backup' out
 	exits 0 status --check
 	back_up
 	status_has '"overdue":false'

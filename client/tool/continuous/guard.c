@@ -21,8 +21,8 @@
 enum { UNFINISHED = -1, SINGLE_COPY = -2 };
 
 /*
- * The ways in which a crypt remote can store names. "off" is the last, because it shows the stored names. rclone 1.73 ignores a flag
- * that has its default value, so those values have a capital letter.
+ * The ways in which a crypt remote can store names. "off" is the last, because it shows the stored names. rclone 1.73 ignores a
+ * flag that has its default value, so those values have a capital letter.
  */
 static const struct naming {
 	const char *encryption, *encoding;

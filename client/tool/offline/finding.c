@@ -242,7 +242,8 @@ static const char restore_or_accept[] =
     "stop the broker, then restore the file from a backup or accept the loss with logbroker repair --apply";
 static const char accept_or_drop_journal[] =
     "if this is a copy of a running broker, run logbroker repair --drop-journal --apply on its data directory. Otherwise restore "
-    "the segment from a backup, or accept the loss with logbroker repair --apply, which saves the journal's records in a .cut file";
+    "the segment from a backup, or accept the loss with logbroker repair --apply, which saves the journal's records in "
+    "a .cut file";
 static const char move_away[] = "the broker ignores it; move it elsewhere";
 static const char keep_aside[] = "the broker ignores it; move it elsewhere, where logbroker dump can salvage its records";
 
