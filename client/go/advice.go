@@ -13,6 +13,8 @@ import (
 
 const (
 	stepAdvice = `to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))`
+	skipAdvice = "to skip such records always, pass WithOnGap(GapEarliest)"
+	goneText   = "410 offset %d is gone; the log starts at %d in partition %d"
 	damageText = "500 the record at offset %d is damaged in partition %d"
 	gapText    = "500 offset %d has no record in partition %d"
 )
@@ -44,6 +46,23 @@ func (g *gateway) adviseStep(checkpoint string, partition int, next int64) strin
 // adviseRewind returns the words that follow rewindAdvice.
 func (g *gateway) adviseRewind(checkpoint string) string {
 	return "for the POSITION in: " + formatSeek(checkpoint, g.topicName()) + " --at-most POSITION"
+}
+
+// explainRemoval adds the ways past records that retention has removed. It returns nil for any other error. Without a checkpoint,
+// the program stores the position itself.
+func (g *gateway) explainRemoval(err *Error, checkpoint string) *Error {
+	var offset, start int64
+	var partition int
+	if n, _ := fmt.Sscanf(strings.TrimPrefix(err.cause.Error(), g.name+": "), goneText, &offset, &start, &partition); n < 3 {
+		return nil
+	}
+	how := "run"
+	if checkpoint == "" {
+		checkpoint = "FILE"
+		how = "write the position into a FILE, and store its new content after this"
+	}
+	seek := formatSeek(checkpoint, fmt.Sprintf("%s/%d", g.topicName(), partition))
+	return refusal(err.Status, "%v; %s; to skip only these, %s: %s --to earliest --apply", err.cause, skipAdvice, how, seek)
 }
 
 // explainUnreadable replaces the gateway's advice for a damaged record or a gap in Kafka. It returns nil for any other error.

@@ -29,6 +29,16 @@ const (
 	Forced Ack = "forced"
 )
 
+// An OnGap says what a Consumer or Follower does if retention has removed records that it has not read.
+type OnGap string
+
+const (
+	// GapFail is the default. Run returns ErrRefused with status 410, and names the command that skips these records.
+	GapFail OnGap = "fail"
+	// GapEarliest continues at the oldest record, with a warning.
+	GapEarliest OnGap = "earliest"
+)
+
 // An Option changes a default. Each call lists the options that it takes, and returns ErrInvalid for any other.
 // The zero Option changes nothing.
 type Option struct {
@@ -55,6 +65,7 @@ type options struct {
 	position      string
 	limit         int
 	linger        *time.Duration
+	skipsRemoved  bool
 	bufferBytes   int
 }
 
@@ -180,6 +191,12 @@ func WithLinger(linger time.Duration) Option {
 	return option("WithLinger", linger >= 0, "a duration from 0, such as time.Second", func(o *options) { o.linger = &linger })
 }
 
+// WithOnGap says what happens if retention has removed unread records. The default is GapFail.
+func WithOnGap(onGap OnGap) Option {
+	return option("WithOnGap", onGap == GapFail || onGap == GapEarliest, "GapFail or GapEarliest",
+		func(o *options) { o.skipsRemoved = onGap == GapEarliest })
+}
+
 // WithBufferBytes sets how much a Producer may queue. The default is 8 MiB.
 func WithBufferBytes(size int) Option {
 	return option("WithBufferBytes", size > 0, "a number from 1", func(o *options) { o.bufferBytes = size })
@@ -249,6 +266,14 @@ func (o *options) startQuery(partitions []int) string {
 		return "&offset=now"
 	}
 	return "&since=" + url.QueryEscape(o.since)
+}
+
+// gapQuery returns the parameter on_gap. Both values pass the gaps that skippable_gaps allows.
+func gapQuery(skipsRemoved bool) string {
+	if skipsRemoved {
+		return "&on_gap=earliest"
+	}
+	return "&on_gap=skippable"
 }
 
 func partitionsQuery(partitions []int) string {

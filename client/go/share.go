@@ -66,7 +66,7 @@ func (c *Consumer) addPartitions(ctx context.Context, states []partitionState) *
 	}
 	query, ask := c.options.startQuery(nil), c.ask
 	if c.options.position != "" {
-		query = "&on_gap=earliest&offset=" + url.QueryEscape(c.options.position)
+		query = gapQuery(c.options.skipsRemoved) + "&offset=" + url.QueryEscape(c.options.position)
 		// Only a request without partitions= refuses the position of a wider topic.
 		ask = func(ctx context.Context, _ request) (*answer, *Error) {
 			return c.ask(ctx, request{target: "/offsets?" + query[1:]})
@@ -77,6 +77,7 @@ func (c *Consumer) addPartitions(ctx context.Context, states []partitionState) *
 		return err
 	}
 	if err = wrap(c.directory.extend(starts)); err == nil {
+		c.starting = c.options.position == ""
 		c.gateway.warnOfFirstStart(c.directory.path, c.pager.name, states, starts)
 	}
 	return err

@@ -83,6 +83,8 @@ export interface ConsumerOptions {
 	until?: string | Date | undefined;
 	/** `logbroker clients` shows this name. The default is the last part of the directory's path. */
 	name?: string | undefined;
+	/** If retention has removed unread records, the default "fail" gives Refused with status 410. "earliest" skips them. */
+	onGap?: "fail" | "earliest" | undefined;
 	/** Has the effect of `stop()`. Do not give the same signal to the work on a record, because that work must finish. */
 	signal?: AbortSignal | undefined;
 }
@@ -104,6 +106,8 @@ export interface FollowOptions extends RangeOptions {
 	 * only 0 silences that.
 	 */
 	linger?: number | undefined;
+	/** If retention has removed unread records, the default "fail" gives Refused with status 410. "earliest" skips them. */
+	onGap?: "fail" | "earliest" | undefined;
 	/** Has the effect of `stop()`. Do not give the same signal to the work on a batch, because that work must finish. */
 	signal?: AbortSignal | undefined;
 }

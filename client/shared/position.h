@@ -36,6 +36,7 @@ struct position {
 	struct place *places;	/* sorted by partition; the owner frees them */
 	int count;
 	int32_t turn;		/* the partition that is read first */
+	bool was_plain;		/* it was parsed from the plain text */
 };
 
 /* Returns NULL if the position lacks the partition. */

@@ -136,7 +136,7 @@ class Following(Follower):
     skipped: int = 0
 
     def work(self, scene: Scene, _: Program) -> None:
-        follower = scene.topic.follow(file="position")
+        follower = scene.topic.follow(file="position", on_gap="earliest")
         while batch := follower.start("next").result(None):
             self.skipped += batch["skipped"]
             print_records(batch["records"])

@@ -29,7 +29,7 @@ class Campaign:
 
     def start(self, share: list[int]) -> None:
         topic = self.spare.pop() if self.spare else self.scene.open(driver=self.scene.start_driver())
-        self.jobs[Job(topic, share=share, pause=0.01)] = topic, share
+        self.jobs[Job(topic, share=share, pause=0.01, on_gap="earliest")] = topic, share
 
     def stop(self, job: Job) -> list[int]:
         job.run.goes_on(0)

@@ -186,7 +186,8 @@ def only_an_added_partition_reports_what_retention_removed_before_it_had_a_file(
     catch_up(scene.topic, directory="first")
     catch_up(scene.topic, directory="late", since="now")
     same(list_skips(scene), [], "the skips of first starts and of another share")
-    same([catch_up(scene.topic, share=[1, 2]), catch_up(scene.topic)], [["a"], []], "the records of its share and a successor")
+    same(catch_up(scene.topic, share=[1, 2], on_gap="earliest"), ["a"], "the records of its share")
+    same(catch_up(scene.topic), [], "the records of a successor")
     same(list_skips(scene), [50], "the skips")
 
 

@@ -103,7 +103,8 @@ def wrong_offsets_are_refused(scene: Scene) -> None:
     scene.trim(0)
     scene.topic.read(offsets={0: 1}, timeout=PATIENCE).start("take").fails("Refused", status=410)
     scene.fill(["c"])
-    batch = scene.topic.follow(offsets={0: 1}).do("next")
+    scene.topic.follow(offsets={0: 1}).start("next").fails("Refused", status=410, saying="to skip such records always, pass")
+    batch = scene.topic.follow(offsets={0: 1}, on_gap="earliest").do("next")
     same((list_texts(batch), batch["skipped"]), (["c"], 1), "the batch after a removed offset")
 
 

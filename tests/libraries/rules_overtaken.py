@@ -27,14 +27,14 @@ def a_restarted_followers_skip_counts_once(scene: Scene) -> None:
     scene.driver.kill()
     remove_unread(scene)
     scene.fill(["b"])
-    scene.open(driver=scene.start_driver()).follow(file="position").do("next")
+    scene.open(driver=scene.start_driver()).follow(file="position", on_gap="earliest").do("next")
     same(list_counts(), [1, 1, 0], "the overtaken reads")
 
 
 @rule(13, ways=BOTH, partitions=3)
 def a_busy_followers_skip_counts_once(scene: Scene) -> None:
     scene.fill(["a"])
-    follower = scene.topic.follow(file="position")
+    follower = scene.topic.follow(file="position", on_gap="earliest")
     follower.do("next")
     for gaps in 1, 2:
         remove_unread(scene)
@@ -49,11 +49,11 @@ def a_busy_followers_skip_counts_once(scene: Scene) -> None:
 def a_consumers_skip_counts_once(scene: Scene) -> None:
     catch_up(scene.topic)
     remove_unread(scene)
-    catch_up(scene.topic)
+    catch_up(scene.topic, on_gap="earliest")
     same(list_counts(), [1, 1, 0], "the overtaken reads with until")
     remove_unread(scene)
     scene.fill(["a"])
-    job = Job(scene.topic)
+    job = Job(scene.topic, on_gap="earliest")
     job.await_record("a")
     job.await_save(1, 10)
     job.stop()

@@ -201,7 +201,7 @@ def follow_warns_of_a_closed_partition_and_gets_its_records_later(scene: Scene) 
 def the_next_batch_counts_what_retention_took(scene: Scene) -> None:
     """The answer that reports the loss has no records."""
     scene.fill(make_records(38))
-    follower = scene.topic.follow(limit=1)
+    follower = scene.topic.follow(limit=1, on_gap="earliest")
     same(follower.do("next")["skipped"], 0, "skipped")
     scene.trim(0)
     waiting = follower.start("next")

@@ -106,7 +106,7 @@ def a_position_of_another_log_is_refused_before_any_batch(scene: Scene) -> None:
 def a_gap_during_the_run_is_counted_once_and_moves_no_end(scene: Scene) -> None:
     scene.fill(make_records(5), 0)
     scene.fill(make_records(3), 1)
-    follower = scene.topic.follow(file="position", until="now", limit=2)
+    follower = scene.topic.follow(file="position", until="now", limit=2, on_gap="earliest")
     follower.do("next")
     scene.trim(0)
     scene.fill(["later"], 0)
@@ -121,7 +121,7 @@ def a_gap_during_the_run_is_counted_once_and_moves_no_end(scene: Scene) -> None:
 def the_records_between_a_gap_and_the_end_are_read(scene: Scene) -> None:
     for record in make_records(5, 4000):
         scene.fill([record])
-    follower = scene.topic.follow(until="now", limit=2)
+    follower = scene.topic.follow(until="now", limit=2, on_gap="earliest")
     follower.do("next")
     scene.fill(["later"])
     scene.trim(0, before=4)
@@ -137,10 +137,10 @@ def a_gap_at_the_end_is_saved_in_the_file_or_counted_by_a_later_batch(scene: Sce
     scene.fill(["b", "c"])
     scene.trim(0)
     for start in {"file": "position"}, {"file": "position"}, {"position": position}:
-        same(follow_to_end(scene.topic, **start), [], "the batches")
+        same(follow_to_end(scene.topic, on_gap="earliest", **start), [], "the batches")
     same(list_skips(scene), [2, 2], "the warnings")
     scene.fill(["d"])
-    batches = follow_to_end(scene.topic, position=position)
+    batches = follow_to_end(scene.topic, position=position, on_gap="earliest")
     same([(batch["records"], batch["skipped"]) for batch in batches], [([[0, 3, "d"]], 2)], "the batches")
 
 

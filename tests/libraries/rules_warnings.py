@@ -79,7 +79,7 @@ def a_follower_reports_retention_and_closed_partitions(scene: Scene) -> None:
         request.client.sendall(request.ask_gateway().replace(b"\r\n", b"\r\nLogbroker-Closed-Partitions: 1,3\r\n", 1))
 
     scene.fill(make_records(38))
-    follower = open_topic(scene).follow(limit=1)
+    follower = open_topic(scene).follow(limit=1, on_gap="earliest")
     follower.do("next")
     scene.trim(0)
     scene.fill(["a", "b", "c"])
@@ -156,8 +156,8 @@ def a_consumer_names_the_offsets_that_it_skips(scene: Scene) -> None:
     for partition, count in (0, 30), (2, 7):
         scene.fill(make_records(count), partition)
         scene.trim(partition)
-    catch_up(topic)
-    catch_up(topic, directory="moved", position="0:28,2:7")
+    catch_up(topic, on_gap="earliest")
+    catch_up(topic, directory="moved", position="0:28,2:7", on_gap="earliest")
     skipped = "NAME: skipped {} records that retention has removed or that are lost: offsets {} to 29 in partition 0"
     expect_warnings(scene, skipped.format(37, 0) + ", offsets 0 to 6 in partition 2", skipped.format(2, 28))
     same(sum("on_gap" in request.target and "28" in request.target for request in scene.proxy.requests), 1, "requests that skip")

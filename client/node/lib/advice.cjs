@@ -2,6 +2,8 @@
 "use strict";
 
 const STEP_ADVICE = 'to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))';
+const SKIP_ADVICE = 'to skip such records always, pass onGap: "earliest"';
+const REMOVAL = /^.*: 410 offset \d+ is gone; the log starts at \d+ in partition (\d+)/;
 const DAMAGE = /^.*: 500 the record at offset (\d+) is damaged in partition (\d+)/;
 const GAP = /^(.*: 500 offset \d+ has no record in partition (\d+)); go on at offset (\d+)/;
 
@@ -22,6 +24,19 @@ function adviseRewind(path, topic) {
 }
 
 /**
+ * Adds the ways past records that retention has removed. Returns nothing for any other error.
+ * Without a path, the program stores the position itself.
+ * @param {string} message @param {string | undefined} path @param {string} topic
+ */
+function explainRemoval(message, path, topic) {
+	const found = REMOVAL.exec(message);
+	if (!found) return undefined;
+	const how = path ? "run" : "write the position into a FILE, and store its new content after this";
+	const command = `${formatSeek(path ?? "FILE", `${topic}/${found[1]}`)} --to earliest --apply`;
+	return `${found[0]}; ${SKIP_ADVICE}; to skip only these, ${how}: ${command}`;
+}
+
+/**
  * Replaces the gateway's advice for a damaged record or a gap in Kafka. Returns nothing for any other error.
  * @param {string} message @param {string} path @param {string} topic
  */
@@ -33,4 +48,4 @@ function explainUnreadable(message, path, topic) {
 	return undefined;
 }
 
-module.exports = { adviseRewind, adviseStep, explainUnreadable };
+module.exports = { SKIP_ADVICE, adviseRewind, adviseStep, explainRemoval, explainUnreadable };

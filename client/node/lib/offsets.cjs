@@ -22,6 +22,15 @@ const toOffset = (/** @type {string} */ place) => place.startsWith("@") ? -1 : p
 const isInFuture = (/** @type {string} */ place) =>
 	place.startsWith("@") && Number(place.slice(1, 11)) > Date.now() / 1000 + CLOCK_SLACK_SECONDS;
 
+/** Returns true if the reader skips records that retention has removed. @param {unknown} onGap */
+function checkOnGap(onGap = "fail") {
+	if (onGap !== "fail" && onGap !== "earliest") throw new TypeError('onGap must be "fail" or "earliest"');
+	return onGap === "earliest";
+}
+
+/** Both values pass the gaps that skippable_gaps allows. */
+const encodeOnGap = (/** @type {boolean} */ skipsRemoved) => `&on_gap=${skipsRemoved ? "earliest" : "skippable"}`;
+
 /** Returns sets that each fit a position. @param {number[]} partitions */
 function divide(partitions) {
 	const rest = [...partitions], sets = [];
@@ -96,6 +105,6 @@ async function fetchOffsets(gateway, partitions, query, deadline) {
 }
 
 module.exports = {
-	POSITION_PARTITIONS_MAX, divide, fetchOffsets, fetchPartitions, fetchPlaces, isInFuture, isPlace, throwIfClosed, toOffset,
-	warnOfFirstStart,
+	POSITION_PARTITIONS_MAX, checkOnGap, divide, encodeOnGap, fetchOffsets, fetchPartitions, fetchPlaces, isInFuture, isPlace,
+	throwIfClosed, toOffset, warnOfFirstStart,
 };

@@ -7,7 +7,7 @@ const FOREIGN = {
 	append: ["keys", "partitions"],
 	appendBatch: ["keys", "partitions"],
 	appendMany: ["key", "partition", "partitions", "expect"],
-	read: ["key", "keys", "partition", "file", "position", "limit", "at", "share"],
+	read: ["key", "keys", "partition", "file", "position", "limit", "at", "share", "onGap"],
 	offsets: ["key", "keys", "partition", "partitions", "since", "until", "file", "position", "offsets", "share"],
 	follow: ["key", "keys", "partition", "at", "share"],
 	consumer: ["key", "keys", "partition", "partitions", "file", "offsets", "limit", "at"],

@@ -11,7 +11,7 @@ from ._errors import Error, OutcomeUnknown, Refused, Unavailable
 from ._follower import AsyncFollower, Follower
 from ._gateway import VERSION as _VERSION
 from ._gateway import Warn
-from ._offsets import Offsets
+from ._offsets import Offsets, OnGap
 from ._producer import Producer
 from ._records import Ack, Batch, Data, Place, Record, Since
 from ._topic import AsyncTopic, Topic
@@ -30,6 +30,7 @@ __all__ = [
     "Follower",
     "Handler",
     "Offsets",
+    "OnGap",
     "OutcomeUnknown",
     "Place",
     "Producer",

@@ -6,12 +6,14 @@ import re
 import shlex
 from pathlib import Path
 
+SKIP_ADVICE = 'to skip such records always, pass on_gap="earliest"'
 _STEP_ADVICE = 'to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))'
 _DAMAGE = re.compile(r"(.*: 500 the record at offset ([0-9]+) is damaged in partition ([0-9]+))")
+_REMOVAL = re.compile(r".*: 410 offset [0-9]+ is gone; the log starts at [0-9]+ in partition ([0-9]+)")
 _GAP = re.compile(r"(.*: 500 offset [0-9]+ has no record in partition ([0-9]+)); go on at offset ([0-9]+)")
 
 
-def _format_seek(path: Path, *arguments: str) -> str:
+def _format_seek(path: Path | str, *arguments: str) -> str:
     return shlex.join(["logbroker", "seek", "--checkpoint", str(path), *arguments])
 
 
@@ -23,6 +25,18 @@ def advise_step(path: Path, topic: str, partition: int, next_offset: int) -> str
 def advise_rewind(path: Path, topic: str) -> str:
     """Return the words that follow REWIND_ADVICE."""
     return "for the POSITION in: " + _format_seek(path, topic, "--at-most", "POSITION")
+
+
+def explain_removal(message: str, path: Path | None, topic: str) -> str | None:
+    """Add the ways past records that retention has removed. Return None for any other error.
+
+    Without a path, the program stores the position itself.
+    """
+    if not (found := _REMOVAL.match(message)):
+        return None
+    how = "run" if path else "write the position into a FILE, and store its new content after this"
+    command = _format_seek(path or "FILE", f"{topic}/{found[1]}", "--to", "earliest", "--apply")
+    return f"{found[0]}; {SKIP_ADVICE}; to skip only these, {how}: {command}"
 
 
 def explain_unreadable(message: str, path: Path, topic: str) -> str | None:

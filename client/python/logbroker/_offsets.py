@@ -8,13 +8,14 @@ import re
 import time
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import NamedTuple, Union
+from typing import Literal, NamedTuple, Union
 
 from ._errors import log_loss
 from ._gateway import Gateway, Get
 from ._records import Since, format_partitions, join_numbers
 
 Offsets = Union[Mapping[int, int], Mapping[str, int], None]  # JSON turns the keys into strings.
+OnGap = Literal["fail", "earliest"]
 
 _GENERAL_NAME = re.compile(
     r"&reader=(\.?(checkpoint|consumer|cursor|data|follower|offset|pos|position|progress|state)s?(\.(dat|json|pos|txt))?)",
@@ -48,6 +49,18 @@ def check_offsets(offsets: Offsets, since: Since, partitions: list[int] | None) 
     if any(number < 0 or offset < 0 for number, offset in numbers.items()):
         raise ValueError("partitions and offsets must not be negative")
     return {number: offset for number, offset in sorted(numbers.items()) if partitions is None or number in partitions}
+
+
+def check_on_gap(on_gap: OnGap) -> bool:
+    """Return True if the reader skips records that retention has removed."""
+    if on_gap not in ("fail", "earliest"):
+        raise ValueError('on_gap must be "fail" or "earliest"')
+    return on_gap == "earliest"
+
+
+def format_on_gap(skips_removed: bool) -> str:
+    """Both values pass the gaps that skippable_gaps allows."""
+    return "&on_gap=earliest" if skips_removed else "&on_gap=skippable"
 
 
 def format_places(places: Mapping[int, object], partitions: Iterable[int]) -> str:

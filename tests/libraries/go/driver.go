@@ -65,6 +65,7 @@ type command struct {
 	FailOn                                 latin1 `json:"fail_on"`
 	HoldOn                                 latin1 `json:"hold_on"`
 	Linger                                 *float64
+	OnGap                                  string `json:"on_gap"`
 	Pause                                  float64
 	Timeout                                json.RawMessage
 }
@@ -135,6 +136,9 @@ func (c *command) options() []logbroker.Option {
 		optional(toTime(c.SinceTime), logbroker.WithSinceTime),
 		optional(toTime(c.AtTime), logbroker.WithSinceTime),
 		optional(toTime(c.UntilTime), logbroker.WithUntilTime),
+	}
+	if c.OnGap != "" {
+		options = append(options, logbroker.WithOnGap(logbroker.OnGap(c.OnGap)))
 	}
 	if c.Linger != nil {
 		options = append(options, logbroker.WithLinger(time.Duration(*c.Linger*float64(time.Second))))

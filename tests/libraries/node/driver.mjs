@@ -25,6 +25,7 @@ function makeOptions(call) {
 		since: getTime("since"),
 		until: getTime("until"),
 		at: getTime("at"),
+		onGap: given.on_gap,
 		bufferBytes: given.buffer_bytes,
 		linger: typeof given.linger === "number" ? toMs(given.linger) : given.linger,
 		timeout: toMs(call.timeout),

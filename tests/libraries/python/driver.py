@@ -130,7 +130,7 @@ class Operations:
 
     @staticmethod
     async def follow(c: Command) -> None:
-        options = pick(c, "file", "position", "limit", "linger", "offsets", "until", "label")
+        options = pick(c, "file", "position", "limit", "linger", "offsets", "until", "label", "on_gap")
         objects[c["name"]] = objects[c["topic"]].follow(**pick_start(c), **options)
 
     @staticmethod
@@ -152,7 +152,7 @@ class Operations:
 
     @staticmethod
     async def consumer(c: Command) -> None:
-        options = pick(c, "share", "position", "until", "label")
+        options = pick(c, "share", "position", "until", "label", "on_gap")
         objects[c["name"]] = objects[c["topic"]].consumer(c["directory"], **pick_start(c), **options)
 
     @staticmethod
