@@ -14,7 +14,8 @@ dist_library_python_modules_DATA = %D%/python/logbroker/__init__.py %D%/python/l
 library_godir = $(pkgdatadir)/go
 dist_library_go_DATA = %D%/go/README.md %D%/go/go.mod %D%/go/conn.go %D%/go/errors.go %D%/go/follower.go %D%/go/gateway.go \
 	%D%/go/options.go %D%/go/position.go %D%/go/producer.go %D%/go/reader.go %D%/go/system_unix.go %D%/go/system_windows.go \
-	%D%/go/topic.go %D%/go/addresses.go %D%/go/advice.go %D%/go/backlog.go %D%/go/linger.go %D%/go/warnings.go
+	%D%/go/topic.go %D%/go/addresses.go %D%/go/advice.go %D%/go/backlog.go %D%/go/linger.go %D%/go/warnings.go \
+	%D%/go/warnings_slog.go
 dist_library_go_DATA += %D%/go/COPYING %D%/go/consumer.go %D%/go/directory.go %D%/go/offsets.go %D%/go/pages.go %D%/go/share.go
 
 library_nodedir = $(pkgdatadir)/node
@@ -25,7 +26,8 @@ dist_library_node_modules_DATA = %D%/node/lib/builtins.cjs %D%/node/lib/builtins
 	%D%/node/lib/gateway.cjs %D%/node/lib/pool.cjs %D%/node/lib/position.cjs %D%/node/lib/producer.cjs %D%/node/lib/read.cjs \
 	%D%/node/lib/lock.cjs %D%/node/lib/topic.cjs %D%/node/lib/answer.cjs %D%/node/lib/backlog.cjs %D%/node/lib/clock.cjs \
 	%D%/node/lib/linger.cjs %D%/node/lib/dispose.cjs %D%/node/lib/options.cjs %D%/node/lib/server.cjs %D%/node/lib/consumer.cjs \
-	%D%/node/lib/directory.cjs %D%/node/lib/offsets.cjs %D%/node/lib/page.cjs %D%/node/lib/place.cjs %D%/node/lib/advice.cjs
+	%D%/node/lib/directory.cjs %D%/node/lib/offsets.cjs %D%/node/lib/page.cjs %D%/node/lib/place.cjs %D%/node/lib/advice.cjs \
+	%D%/node/lib/batch.cjs
 
 # For make dist-binary.
 install_libraries = install-dist_library_pythonDATA install-dist_library_python_modulesDATA install-dist_library_goDATA \

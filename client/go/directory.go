@@ -20,7 +20,7 @@ const (
 	repairAdvice = "restore it, or write the next offset into it"
 )
 
-var topicText = regexp.MustCompile(`^\s*(\S+)\s+(\d{1,6})\s*$`)
+var topicText = regexp.MustCompile(`^(\S+)\s+(\d{1,6})$`)
 
 // These come from "4 711", from a partition and its offset, or from a line that >> has added. A tag has 8 digits.
 var twoNumbers = regexp.MustCompile(`^[!-~]+[\s\pZ]+\d{1,7}([\s\pZ]|$)|\n\s*@?\d+$`)
@@ -69,13 +69,13 @@ func (d *directory) load() error {
 	for _, entry := range entries {
 		isNew = isNew && strings.Trim(entry.Name(), "0123456789") != ""
 	}
-	content, err := os.ReadFile(d.join("topic"))
+	text, err := readText(d.join("topic"))
 	if err != nil && !os.IsNotExist(err) {
 		return err
 	} else if err != nil && isNew {
 		return nil
 	}
-	words := topicText.FindStringSubmatch(decodeText(content))
+	words := topicText.FindStringSubmatch(text)
 	if words == nil {
 		return d.damaged()
 	}
@@ -158,7 +158,10 @@ func (f *partitionFile) adopt() (err error) {
 	if err != nil {
 		return err
 	}
-	text := strings.TrimSpace(decodeText(content))
+	text, err := decodeText(content, f.file.Name())
+	if err != nil {
+		return err
+	}
 	p, ok := parsePlace(append(strings.Fields(text), "")[0])
 	if !ok {
 		return f.noOffset()

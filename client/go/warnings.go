@@ -24,8 +24,11 @@ type warner struct {
 	drained chan struct{} // closed when the queue is empty; nil before the first warning
 }
 
+// printWarning is replaced where Go has slog.
+var printWarning = func(text string) { log.Print(text) }
+
 func logWarning(text string) {
-	log.Print("logbroker: " + text)
+	printWarning("logbroker: " + text)
 }
 
 // post does not wait, because the output may be a producer that needs this goroutine.

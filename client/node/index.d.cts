@@ -202,7 +202,7 @@ export interface Consumer {
  * Write `for await (const batch of follower) await store(batch);` instead.
  */
 export interface Follower extends AsyncIterable<Batch> {
-	/** Ends the loop after the current batch is saved, or at once if it is idle. */
+	/** Ends the loop after the current batch, which is saved unless the program has left a loop over its records early. */
 	stop(): void;
 
 	/** Ends the loop like `break`, and frees the position file. */

@@ -111,6 +111,35 @@ START_TEST(a_different_log_is_still_refused)
 }
 END_TEST
 
+START_TEST(on_gap_skippable_skips_no_removed_record)
+{
+	start_overtaken();
+	expect_text(read_further(format_text("on_gap=skippable&%s", ways[_i]), 410), "is gone");
+	end_test();
+}
+END_TEST
+
+START_TEST(the_removed_records_of_an_added_partition_are_a_gap)
+{
+	struct broker_config four = three;
+
+	start_filled(&three);
+	read_topic("", 200);
+	broker_stop(&broker);
+	four.topics = "t = 4\n";
+	broker_restart(&broker, &four);
+	append_text(3, "d0\nd1\n");
+	trim_partition(3);
+	append_text(3, "d2");
+	expect_text(read_further(ways[_i], 410), "offset 0 is gone; the log starts at 2 in partition 3");
+	ck_assert_str_eq(read_further(format_text("on_gap=earliest&%s", ways[_i]), 200), "d2\n");
+	ck_assert_int_eq(web_number(&web, "Logbroker-Skipped"), 2);
+	expect_text(read_topic("offset=0:0", 200), "d2\n");
+	read_topic("offset=0:0&on_gap=skippable", 410);
+	end_test();
+}
+END_TEST
+
 START_TEST(a_page_of_another_origin_may_read_the_count)
 {
 	start_filled(&(struct broker_config){ .gateway = "allow_origin = *\n", .topics = "t = 3\n", .in_memory = true });
@@ -133,6 +162,8 @@ main(void)
 	tcase_add_test(gaps, a_stream_reports_a_skip_once_and_before_the_records);
 	tcase_add_loop_test(gaps, a_paused_stream_does_not_skip_in_silence, 0, 2);
 	tcase_add_loop_test(gaps, a_different_log_is_still_refused, 0, WAYS);
+	tcase_add_loop_test(gaps, on_gap_skippable_skips_no_removed_record, 0, WAYS);
+	tcase_add_loop_test(gaps, the_removed_records_of_an_added_partition_are_a_gap, 0, WAYS);
 	tcase_add_test(gaps, a_page_of_another_origin_may_read_the_count);
 	return broker_main(suite);
 }

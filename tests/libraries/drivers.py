@@ -6,7 +6,7 @@ are the library's arguments, and an absent one gets its default. Each character 
 
     topic (name, url, ca_file)    append, append_many, append_batch, offsets, close_topic, and these, which name a new object:
       read                        take (count; absent: all)
-      follow                      next (null at the end), leave (as with break), stop
+      follow                      next (null at the end; break_at N leaves the batch at its Nth record), leave (as with break), stop
       consumer                    run (ledger, fail_on, hold_on, pause), stop
       producer                    send (records, keys; its error has "sent"), flush, close
     cancel (target)               cancels the append, run or next with that id

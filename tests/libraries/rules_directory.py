@@ -299,7 +299,7 @@ def a_number_in_utf_16_is_refused_and_kept(scene: Scene) -> None:
     for encoding in "utf-16-le", "utf-16-be":
         content = "\ufeff2\r\n".encode(encoding)
         FILE.write_bytes(content)
-        Job(scene.topic, until="now").run.fails("Error", saying=f"{FILE} has no offset; restore it")
+        Job(scene.topic, until="now").run.fails("Error", saying=f"{FILE} is in UTF-16; save it as UTF-8")
         same(FILE.read_bytes(), content, "the file")
 
 
@@ -407,6 +407,18 @@ def another_log_is_refused_also_by_a_run_that_has_nothing_to_read(scene: Scene) 
         (DIRECTORY / name).write_text(content)
     Job(scene.topic, until="now").run.fails("Refused", status=409, saying=OTHER_LOG)
     check_handled_once(scene)
+
+
+@rule(50, partitions=1)
+def a_start_at_the_end_notices_another_log_before_its_first_record(scene: Scene) -> None:
+    scene.fill(make_records(5))
+    catch_up(scene.topic, since="now")
+    same(scene.topic.follow(file="position", since="now", until="now").do("next"), None, "the first batch")
+    with scene.outage():
+        shutil.rmtree(scene.broker.data)
+    scene.fill(make_records(8, first=100))
+    Job(scene.topic, since="now").run.fails("Refused", status=409)
+    scene.topic.follow(file="position", since="now").start("next").fails("Refused", status=409)
 
 
 @rule(50, ini="[topics]\nnarrow = 1")

@@ -118,12 +118,25 @@ def a_byte_order_mark_is_ignored(scene: Scene) -> None:
 
 
 @rule(28)
+def a_running_follower_keeps_an_edit_and_replaces_a_removed_file(scene: Scene) -> None:
+    prepare(scene)
+    follower = scene.topic.follow(file=str(FILE), limit=1)
+    position = follower.do("next")["position"]
+    FILE.unlink()
+    follower.do("next")
+    same(FILE.read_text().strip(), position, "the file after its removal")
+    FILE.write_text("0:7\n")
+    follower.start("next").fails("Error", saying=f"{FILE} was changed while this follower held it")
+    same(handle_record(scene.topic), 7, "the offset at the next start")
+
+
+@rule(28)
 def a_file_in_utf_16_is_refused_and_kept(scene: Scene) -> None:
     prepare(scene)
     for encoding in "utf-16-le", "utf-16-be":
         content = "\ufeff0:1\r\n".encode(encoding)
         FILE.write_bytes(content)
-        scene.topic.follow(file=str(FILE)).start("next").fails("Error", saying=f"{FILE} is empty or damaged; restore it")
+        scene.topic.follow(file=str(FILE)).start("next").fails("Error", saying=f"{FILE} is in UTF-16; save it as UTF-8")
         same(FILE.read_bytes(), content, "the file")
 
 

@@ -1,6 +1,7 @@
 """Rule 55, for the repaired topic of tests/kit/gaps.sh."""
 
 import re
+from pathlib import Path
 
 from drivers import PATIENCE
 from jobs import Job, catch_up, list_skips, read_ledger
@@ -60,6 +61,19 @@ def a_follower_with_until_ends_after_the_last_gap(scene: Scene) -> None:
     scene.fill(["next"])
     same(join(follow_to_end(scene.topic, file="position")), [NEXT], "the records of the third run")
     check_warned_once(scene)
+
+
+@rule(55, **REPAIRED)
+def a_failed_batch_comes_again_with_its_count_of_skipped_records(scene: Scene) -> None:
+    make_gaps(scene)
+    for end in {}, {"until": "now"}:
+        Path("position").write_text("0:40,1:10\n")
+        for _ in range(2):
+            follower = scene.topic.follow(file="position", limit=1, **end)
+            batch = follower.do("next")
+            follower.do("leave")
+            same((batch["records"][0][1], batch["skipped"]), (60, 20), "the offset and the skipped records")
+            same(Path("position").read_text(), "0:40,1:10\n", "the file")
 
 
 @rule(55, **REPAIRED)

@@ -268,6 +268,23 @@ def stop_ends_the_loop_after_the_current_batch_and_saves_it(scene: Scene) -> Non
     same(list_texts(scene.topic.follow(file=FILE.name).do("next")), ["b"], "the next follower's batch")
 
 
+@rule(16, languages=("python", "asyncio", "node"))  # in Go, the function returns an error to leave a batch
+def after_stop_a_batch_that_was_left_early_comes_again(scene: Scene) -> None:
+    scene.fill(make_records(100))
+    for count in 10, 100:  # break also leaves the last record unhandled
+        follower = scene.topic.follow(file=FILE.name)
+        same(len(follower.do("next", break_at=count)["records"]), count - 1, "the records before break")
+        follower.do("stop")
+        same(follower.do("next"), None, "the batch after stop")
+    follower = scene.topic.follow(file=FILE.name, limit=50)
+    same(list_texts(follower.do("next", break_at=3)), make_records(2), "the records of the next run")
+    same(list_texts(follower.do("next")), make_records(50, first=50), "the batch after a break without stop")
+    follower.do("stop")
+    follower.do("next")
+    scene.fill(["a"])
+    same(list_texts(scene.topic.follow(file=FILE.name).do("next")), ["a"], "the records after a whole batch")
+
+
 @rule(16, ways=BOTH, seconds=6)
 def stop_ends_an_idle_loop_within_a_second(scene: Scene) -> None:
     for seconds in 1, 4:  # first in a long poll, then between retries

@@ -141,6 +141,18 @@ def a_first_start_survives_retention_before_its_first_page(scene: Scene) -> None
 
 
 @rule(56)
+def a_skip_is_saved_only_with_the_batch_that_counts_it(scene: Scene) -> None:
+    follow_to_end(scene.topic, file="position")
+    saved = FILE.read_text()
+    remove_unread(scene, 0)
+    for end in ENDS:
+        follower = scene.topic.follow(file="position", on_gap="earliest", **end)
+        same(follower.do("next")["skipped"], 5, "skipped")
+        follower.do("leave")
+        same(FILE.read_text(), saved, "the file after an exception")
+
+
+@rule(56)
 def an_unknown_on_gap_is_a_bad_argument(scene: Scene) -> None:
     scene.topic.start("follow", name="wrong", on_gap="latest").fails("BadArgument")
     scene.topic.start("consumer", name="wrong", directory="state", on_gap="latest").fails("BadArgument")

@@ -1,10 +1,10 @@
 // The directory that consumers share. Its file `topic` has the topic's name, and the number of partitions that have a file.
 "use strict";
 const { fs, path } = require("#builtins");
-const { LogbrokerError, nameFile } = require("./errors.cjs");
+const { LogbrokerError } = require("./errors.cjs");
 const { makeDirectory, tolerate, tryLock } = require("./lock.cjs");
 const { PlaceFile, makeTag } = require("./place.cjs");
-const { createFile, decode, flushDirectory, replaceFile } = require("./position.cjs");
+const { createFile, flushDirectory, readText, replaceFile } = require("./position.cjs");
 
 class Directory {
 	#topic;
@@ -24,8 +24,7 @@ class Directory {
 	async readCount() {
 		// The names come first, because another process may create `topic` and then the numbered files meanwhile.
 		const names = await fs.readdir(this.path).catch(tolerate("ENOENT")) ?? [];
-		const text = await fs.readFile(this.topicFile).then(decode, tolerate("ENOENT"))
-			.catch((error) => { throw nameFile(error, this.topicFile); });
+		const text = await readText(this.topicFile);
 		if (text === undefined && !this.#wasSeen && !names.some((name) => /^\d+$/.test(name))) return 0;
 		const [, topic, count] = /^(\S+)\s+(\d+)$/.exec(text ?? "") ?? [];
 		if (!topic) {

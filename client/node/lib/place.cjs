@@ -37,7 +37,7 @@ class PlaceFile {
 			handle = await fs.open(name, "r+").catch(tolerate("ENOENT"));
 			if (!handle) throw new LogbrokerError(`${name} is missing; ${ADVICE}`);
 			const file = new PlaceFile(name, handle, lock, tag);
-			const text = decode(fsSync.readFileSync(handle.fd)), [place] = text.split(/\s/, 1);
+			const text = decode(fsSync.readFileSync(handle.fd), name), [place] = text.split(/\s/, 1);
 			if (!isPlace(place)) throw file.makeNoOffsetError();
 			if (TWO_NUMBERS.test(text)) throw new LogbrokerError(`${name} has two numbers; ${EDIT_ADVICE}`);
 			file.#write(place);

@@ -42,7 +42,7 @@ class PlaceFile(_files.LockedFile):
             raise Error(f"{self.name} is missing; restore it, or write the next offset into it") from None
         with _files.name_errors(self.name):
             self._identity = os.fstat(self._descriptor)
-            text = _files.decode_text(_files.read_at(self._descriptor, READ_BYTES, 0))
+            text = _files.decode_text(_files.read_at(self._descriptor, READ_BYTES, 0), self.name)
             words = text.lower().split()
             if not words or not PLACE.fullmatch(words[0]):
                 raise self.explain_no_offset()
@@ -112,7 +112,7 @@ class Directory:
         path = self.path / "topic"
         has_files = any(name.isdecimal() for name in os.listdir(self.path))  # Look first: another process may be adding them.
         try:
-            found = re.fullmatch(r"(\S+)\s+([0-9]{1,9})", _files.decode_text(path.read_bytes()))
+            found = re.fullmatch(r"(\S+)\s+([0-9]{1,9})", _files.decode_text(path.read_bytes(), path))
         except FileNotFoundError:
             if not has_files and not self._was_seen:
                 return 0

@@ -15,6 +15,7 @@ class PositionFile:
     def __init__(self, path: Path) -> None:
         self._path = path
         self._lock = LockedFile(f"{path}.lock")
+        self.position: str | None = None  # The last one that was read or saved.
 
     def open(self) -> str | None:
         """Take the lock. Return the position, or None if the file does not exist."""
@@ -25,13 +26,18 @@ class PositionFile:
         new = Path(f"{self._path}.new")
         write_file(new, b"probe\n")  # A file that cannot be saved must fail before the first batch is handled.
         new.unlink()
-        return self._read()
+        if (text := self._read()) is not None:
+            self._check(text)
+        self.position = text
+        return text
 
     def _read(self) -> str | None:
         try:
-            position = decode_text(self._path.read_bytes())
+            return decode_text(self._path.read_bytes(), self._path)
         except FileNotFoundError:
             return None
+
+    def _check(self, position: str) -> None:
         if re.match(r"logbroker\s+checkpoint\s", position):
             raise Error(
                 f"{self._path} is a checkpoint of the logbroker tool, not a follower's position; give the follower its own file"
@@ -40,10 +46,13 @@ class PositionFile:
             if re.match(r"@?[0-9]", position):
                 raise Error(f"{self._path} {MISTYPED}")
             raise Error(f"{self._path} is empty or damaged; restore it, or remove it to begin again")
-        return position
 
     def save(self, position: str) -> None:
+        """A removed file is written anew, because a later start would otherwise have no position."""
+        if self._read() not in (self.position, None):
+            raise Error(f"{self._path} was changed while this follower held it; the next start continues from its new content")
         replace_file(self._path, position)
+        self.position = position
 
     def close(self) -> None:
         self._lock.close()

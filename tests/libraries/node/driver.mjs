@@ -61,12 +61,18 @@ const operations = {
 		const { timeout, ...rest } = options, signal = timeout ? AbortSignal.timeout(timeout) : options.signal;
 		followers.set(name, { follower: topics.get(topic).follow({ ...rest, signal }), controller: controllers.get(id) });
 	},
-	async next({ follower, id }) {
+	async next({ follower, id, break_at: breakAt }) {
 		const state = followers.get(follower);
 		controllers.set(id, state.controller);
 		state.loop ??= state.follower[Symbol.asyncIterator]();
 		const { done, value: batch } = await state.loop.next();
-		return done ? null : { records: batch.map(toRow), position: batch.position, skipped: batch.skipped };
+		if (done) return null;
+		const records = [];
+		for (const record of batch) {
+			if (records.length + 1 === breakAt) break;
+			records.push(toRow(record));
+		}
+		return { records, position: batch.position, skipped: batch.skipped };
 	},
 	async leave({ follower }) {
 		const state = followers.get(follower);

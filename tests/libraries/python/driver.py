@@ -140,7 +140,12 @@ class Operations:
             loops[name] = objects[name].__aiter__() if IS_ASYNC else iter(objects[name])
         if (batch := await advance(loops[name])) is None:
             return None
-        return {"records": list(map(show, batch)), "position": batch.position, "skipped": batch.skipped}
+        records = []
+        for number, record in enumerate(batch, 1):
+            if number == c.get("break_at"):
+                break
+            records.append(show(record))
+        return {"records": records, "position": batch.position, "skipped": batch.skipped}
 
     @staticmethod
     async def leave(c: Command) -> None:

@@ -1,0 +1,26 @@
+//go:build go1.21
+
+package main
+
+import (
+	"context"
+	"log"
+	"log/slog"
+	"strings"
+	"testing"
+)
+
+func TestAHandlerOfSlogThatHidesInfoShowsTheWarnings(t *testing.T) {
+	defer log.SetFlags(log.Flags())
+	defer log.SetOutput(log.Writer())
+	defer slog.SetDefault(slog.Default())
+	var output strings.Builder
+	slog.SetDefault(slog.New(slog.NewTextHandler(&output, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	ctx, stop := context.WithCancel(patient(t))
+	defer stop()
+	consumer := must(serve(t, twoRecords(stop)).NewConsumer(t.TempDir()))
+	succeed(t, consumer.Run(ctx, ignore))
+	if !strings.Contains(output.String(), "level=WARN") || !strings.Contains(output.String(), "first start") {
+		t.Errorf("the log has %q", output.String())
+	}
+}
