@@ -6,7 +6,7 @@ dist_library_python_modules_DATA = %D%/python/logbroker/__init__.py %D%/python/l
 	%D%/python/logbroker/_connection.py %D%/python/logbroker/_errors.py %D%/python/logbroker/_follower.py \
 	%D%/python/logbroker/_fork.py %D%/python/logbroker/_gateway.py %D%/python/logbroker/_host.py \
 	%D%/python/logbroker/_consumer.py %D%/python/logbroker/_directory.py %D%/python/logbroker/_offsets.py \
-	%D%/python/logbroker/_backlog.py %D%/python/logbroker/_files.py %D%/python/logbroker/_help.py \
+	%D%/python/logbroker/_backlog.py %D%/python/logbroker/_files.py %D%/python/logbroker/_help.py %D%/python/logbroker/_times.py \
 	%D%/python/logbroker/_advice.py %D%/python/logbroker/_linger.py %D%/python/logbroker/_pages.py \
 	%D%/python/logbroker/_position_file.py %D%/python/logbroker/_producer.py %D%/python/logbroker/_records.py \
 	%D%/python/logbroker/_topic.py %D%/python/logbroker/_turns.py %D%/python/logbroker/_waiting.py %D%/python/logbroker/py.typed
@@ -14,7 +14,7 @@ dist_library_python_modules_DATA = %D%/python/logbroker/__init__.py %D%/python/l
 library_godir = $(pkgdatadir)/go
 dist_library_go_DATA = %D%/go/README.md %D%/go/go.mod %D%/go/conn.go %D%/go/errors.go %D%/go/follower.go %D%/go/gateway.go \
 	%D%/go/options.go %D%/go/position.go %D%/go/producer.go %D%/go/reader.go %D%/go/system_unix.go %D%/go/system_windows.go \
-	%D%/go/topic.go %D%/go/addresses.go %D%/go/advice.go %D%/go/backlog.go %D%/go/linger.go %D%/go/warnings.go \
+	%D%/go/topic.go %D%/go/addresses.go %D%/go/advice.go %D%/go/backlog.go %D%/go/times.go %D%/go/warnings.go \
 	%D%/go/warnings_slog.go
 dist_library_go_DATA += %D%/go/COPYING %D%/go/consumer.go %D%/go/directory.go %D%/go/offsets.go %D%/go/pages.go %D%/go/share.go
 
@@ -27,7 +27,7 @@ dist_library_node_modules_DATA = %D%/node/lib/builtins.cjs %D%/node/lib/builtins
 	%D%/node/lib/lock.cjs %D%/node/lib/topic.cjs %D%/node/lib/answer.cjs %D%/node/lib/backlog.cjs %D%/node/lib/clock.cjs \
 	%D%/node/lib/linger.cjs %D%/node/lib/dispose.cjs %D%/node/lib/options.cjs %D%/node/lib/server.cjs %D%/node/lib/consumer.cjs \
 	%D%/node/lib/directory.cjs %D%/node/lib/offsets.cjs %D%/node/lib/page.cjs %D%/node/lib/place.cjs %D%/node/lib/advice.cjs \
-	%D%/node/lib/batch.cjs
+	%D%/node/lib/batch.cjs %D%/node/lib/times.cjs
 
 # For make dist-binary.
 install_libraries = install-dist_library_pythonDATA install-dist_library_python_modulesDATA install-dist_library_goDATA \

@@ -56,6 +56,7 @@ type options struct {
 	expect        *int64
 	ack           Ack
 	since         string
+	sinceMoves    bool // whether since names another time in each run of the program
 	until         string
 	offsets       map[int]int64
 	share, shares int // both 0 without WithShare
@@ -63,10 +64,12 @@ type options struct {
 	partitions    []int
 	file          string
 	position      string
+	keepsPosition bool // whether WithPosition was given, perhaps without a position
 	limit         int
 	linger        *time.Duration
 	skipsRemoved  bool
 	bufferBytes   int
+	created       time.Time
 }
 
 // WithTLS sets the configuration for https, such as the RootCAs for a private certificate.
@@ -112,7 +115,9 @@ func WithAck(ack Ack) Option {
 	return option("WithAck", ack == Written || ack == Forced, "Written or Forced", func(o *options) { o.ack = ack })
 }
 
-// WithSince starts at a time as in logbroker(1), such as "5m". "now" is the exact end. The default is the oldest record.
+// WithSince starts at a time as in logbroker(1), such as "5m", in this program's time zone. The default is the oldest record.
+// "now" is the exact end for Read and Offsets. For Follow and NewConsumer it means that call, and may include about a second
+// before it.
 func WithSince(when string) Option {
 	return option("WithSince", when != "", `a time such as "5m"`, func(o *options) { o.since = when })
 }
@@ -123,7 +128,7 @@ func WithSinceTime(when time.Time) Option {
 }
 
 // WithUntil ends at a time like that of WithSince. It never waits, so a future time means "now". The end is excluded, and
-// exact at a whole second. The gateway reads both texts in its own time zone.
+// exact at a whole second.
 func WithUntil(when string) Option {
 	return option("WithUntil", when != "", `a time such as "now"`, func(o *options) { o.until = when })
 }
@@ -174,9 +179,13 @@ func WithFile(path string) Option {
 }
 
 // WithPosition starts a Follower or a new Consumer at the Position of an earlier Batch. An empty position means none.
+// Follow refuses that with a WithSince that moves at each restart, such as "now"; store the argument of WithOffsets instead.
 func WithPosition(position string) Option {
 	position = strings.TrimSpace(position)
-	return option("WithPosition", true, "", func(o *options) { o.position = position })
+	return option("WithPosition", true, "", func(o *options) {
+		o.position = position
+		o.keepsPosition = true
+	})
 }
 
 // WithLimit sets the maximum number of records in a Batch. The default is 500.
@@ -185,8 +194,7 @@ func WithLimit(records int) Option {
 }
 
 // WithLinger lets records gather for this time after a Batch below the limit has reached the end of the log. With time.Second, a
-// slow stream costs one save a second. By default a Follower asks again at once. It warns if it saves its file very often;
-// only 0 silences that.
+// slow stream costs one save a second. The default is 250 ms with WithFile, and otherwise 0.
 func WithLinger(linger time.Duration) Option {
 	return option("WithLinger", linger >= 0, "a duration from 0, such as time.Second", func(o *options) { o.linger = &linger })
 }
@@ -211,7 +219,7 @@ func option(name string, valid bool, needs string, apply func(*options)) Option 
 }
 
 func collectOptions(call string, opts []Option, allowed ...string) (*options, error) {
-	o := &options{warn: logWarning, ack: Written, limit: 500, bufferBytes: 8 << 20}
+	o := &options{warn: logWarning, ack: Written, limit: 500, bufferBytes: 8 << 20, created: time.Now()}
 	for _, opt := range opts {
 		switch {
 		case opt.apply == nil:
@@ -226,15 +234,10 @@ func collectOptions(call string, opts []Option, allowed ...string) (*options, er
 	if o.offsets != nil && o.since != "" {
 		return nil, invalid("give WithOffsets or WithSince, not both")
 	}
+	o.sinceMoves = isRelative(o.since)
+	o.since = addZone(o.since, false)
+	o.until = addZone(o.until, true)
 	return o, nil
-}
-
-func formatTime(when time.Time) string {
-	ms := when.UnixMilli()
-	if ms < 0 {
-		ms = 0
-	}
-	return fmt.Sprintf("@%d.%03d", ms/1000, ms%1000)
 }
 
 // readerName returns the name of WithName, or else one that is made from path.

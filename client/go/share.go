@@ -64,15 +64,7 @@ func (c *Consumer) addPartitions(ctx context.Context, states []partitionState) *
 		}
 		return wrap(c.directory.extend(starts))
 	}
-	query, ask := c.options.startQuery(nil), c.ask
-	if c.options.position != "" {
-		query = gapQuery(c.options.skipsRemoved) + "&offset=" + url.QueryEscape(c.options.position)
-		// Only a request without partitions= refuses the position of a wider topic.
-		ask = func(ctx context.Context, _ request) (*answer, *Error) {
-			return c.ask(ctx, request{target: "/offsets?" + query[1:]})
-		}
-	}
-	starts, err := c.gateway.locate(ctx, ask, sequence(0, len(states)), query)
+	starts, err := c.fetchStarts(ctx, sequence(0, len(states)))
 	if err != nil {
 		return err
 	}
@@ -81,6 +73,20 @@ func (c *Consumer) addPartitions(ctx context.Context, states []partitionState) *
 		c.gateway.warnOfFirstStart(c.directory.path, c.pager.name, states, starts)
 	}
 	return err
+}
+
+func (c *Consumer) fetchStarts(ctx context.Context, partitions []int) (starts places, err *Error) {
+	if c.options.position != "" {
+		target := "/offsets?" + gapQuery(c.options.skipsRemoved)[1:] + "&offset=" + url.QueryEscape(c.options.position)
+		// Only a request without partitions= refuses the position of a wider topic.
+		ask := func(ctx context.Context, _ request) (*answer, *Error) { return c.ask(ctx, request{target: target}) }
+		return c.gateway.locate(ctx, ask, partitions, "")
+	}
+	err = c.options.fetchStart(func(query string) *Error {
+		starts, err = c.gateway.locate(ctx, c.ask, partitions, query)
+		return err
+	})
+	return starts, err
 }
 
 // share returns those of the first count partitions that the Consumer has to read.

@@ -61,7 +61,10 @@ export interface OffsetsOptions extends WaitOptions {
 export interface RangeOptions {
 	/** Where to start, instead of `since`. A missing partition is read from its log start. A position overrides it. */
 	offsets?: Offsets | null | undefined;
-	/** A Date, or text as in logbroker(1), such as "5m". "now" is the exact end. The default is the start of the log. */
+	/**
+	 * A Date, or text as in logbroker(1), such as "5m". The default is the start of the log. For `read`, "now" is the exact end.
+	 * For `follow`, it means that call, and may include about a second before it.
+	 */
 	since?: string | Date | undefined;
 	/** The default is all partitions. A follower can have at most 128. */
 	partitions?: Iterable<number> | undefined;
@@ -75,7 +78,7 @@ export interface ReadOptions extends RangeOptions, WaitOptions {
 export interface ConsumerOptions {
 	/** [1, 3] selects the partitions P with P % 3 === 1, at most 128. The default is all partitions. */
 	share?: readonly [index: number, count: number] | undefined;
-	/** Where a new directory starts: a Date, or text such as "5m" or "now". The default is the start of the log. */
+	/** Where a new directory starts: a time as for `follow`, such as "5m" or "now". The default is the start of the log. */
 	since?: string | Date | undefined;
 	/** A follower's position, at which a new directory starts. It cannot be combined with `share`. */
 	position?: string | null | undefined;
@@ -92,7 +95,10 @@ export interface ConsumerOptions {
 export interface FollowOptions extends RangeOptions {
 	/** The follower keeps its position in this file. `since` applies only while there is no position. */
 	file?: string | undefined;
-	/** The position of an earlier batch, for a program that keeps it itself. */
+	/**
+	 * The position of an earlier batch, for a program that keeps it itself. Null or undefined cannot be combined with a `since`
+	 * that moves at each restart, such as "now"; store `offsets` instead.
+	 */
 	position?: string | null | undefined;
 	/** `logbroker clients` shows this name. The default is the last part of `file`. */
 	name?: string | undefined;
@@ -102,8 +108,7 @@ export interface FollowOptions extends RangeOptions {
 	limit?: number | undefined;
 	/**
 	 * Milliseconds for which records gather after a batch below `limit` has reached the end of the log. With 1000, a slow
-	 * stream costs one save a second. By default the follower asks again at once. It warns if it saves `file` very often;
-	 * only 0 silences that.
+	 * stream costs one save a second. The default is 250 with `file`, and otherwise 0.
 	 */
 	linger?: number | undefined;
 	/** If retention has removed unread records, the default "fail" gives Refused with status 410. "earliest" skips them. */

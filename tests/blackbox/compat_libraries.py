@@ -130,7 +130,7 @@ def refusals_keep_their_status(driver: Driver) -> None:
 
 def append_batch_and_a_named_follower_work(topic: Handle) -> None:
     end = sum(partition == 1 for partition, _, _ in read_log())
-    follower = topic.follow(file="named", since="now", label="audit")
+    follower = topic.follow(file="named", offsets=topic.do("offsets", at="now"), label="audit")
     waiting = follower.start("next")
     until(Path("named").exists, "the follower's start")
     same(topic.do("append_batch", records=["a", "b"], partition=1), {"partition": 1, "offset": end}, "the place")

@@ -31,7 +31,7 @@ from jobs import (
 )
 from proxy import FROM_GATEWAY, Request, answer, forward, forward_after
 from rules_files import AS_SERVICE, GROUP, USER, read_owner
-from scene import LANGUAGES, Scene, check, full_disk, make_records, mount_small_disk, rule, same, until
+from scene import LANGUAGES, Scene, check, full_disk, let_records_age, make_records, mount_small_disk, rule, same, until
 
 DISK, FILE, TOPIC = DIRECTORY.parent, DIRECTORY / "0", DIRECTORY / "topic"
 CHANGED = f"{FILE} was changed while this consumer held it; the next start continues from its new content"
@@ -161,6 +161,7 @@ def changed_files_are_flushed_when_idle_in_an_outage_at_work_and_after_an_error(
 @rule(44, partitions=2)
 def new_partitions_get_files_for_all_shares_and_begin_at_offset_0(scene: Scene) -> None:
     scene.spread(["old", "old"])
+    let_records_age()
     same(catch_up(scene.topic, share=[0, 2], since="now"), [], "the first run")
     same(TOPIC.read_text(), "events 2\n", "the file topic")
     scene.set_partitions(4)

@@ -1,4 +1,4 @@
-"""Rules 37 and 38, for a follower's linger and the warning of frequent saves."""
+"""Rules 37 and 38, for a follower's linger."""
 
 import itertools
 import socket
@@ -14,8 +14,6 @@ from scene import Scene, check, make_records, mount_small_disk, rule, same, unti
 
 LONG = 10 * PATIENCE  # a row fails if it has to wait for this linger
 FILE = Path("position").absolute()
-MANY_SAVES = 1200
-ADVICE = {"python": "linger=1", "asyncio": "linger=1", "go": "WithLinger(time.Second)", "node": "{ linger: 1000 }"}
 
 
 def begin_lingering(scene: Scene) -> tuple[Handle, Call]:
@@ -34,15 +32,13 @@ def take(follower: Handle, count: int) -> None:
         count -= len(follower.do("next")["records"])
 
 
-def follow_trickle(scene: Scene, backlog: int = 0, **options: object) -> Handle:
-    """The proxy answers at once, with one record each. After `backlog` records, each is at the end of the log."""
+def follow_trickle(scene: Scene, **options: object) -> Handle:
+    """The proxy answers at once, with one record each. Each is at the end of the log."""
     offsets = itertools.count()
 
     def send_record(request: Request) -> None:
         offset = next(offsets)
-        headers = FROM_GATEWAY | {"Stream-Next-Offset": f"0:{offset + 1}"}
-        if offset >= backlog:
-            headers["Stream-Up-To-Date"] = "true"
+        headers = FROM_GATEWAY | {"Stream-Next-Offset": f"0:{offset + 1}", "Stream-Up-To-Date": "true"}
         request.client.sendall(format_answer(200, headers, RECORD_HEAD.pack(0, offset, 0, 1) + b"a"))
 
     scene.proxy.otherwise = send_record
@@ -57,10 +53,10 @@ def make_fast_file() -> str:
     return str(path)
 
 
-def describe_wear(scene: Scene, file: str, advice: str) -> str:
-    advice = advice.replace("PASS", f"pass {ADVICE[scene.language]} to gather records for a second")
-    return (f"WARN NAME: saved {file} 1200 times within ten minutes, which wears out the disk; {advice}; "
-            "a linger of 0 silences this warning")
+def measure_next(follower: Handle) -> float:
+    call = follower.start("next")
+    call.result()
+    return call.seconds
 
 
 @rule(37, seconds=2)
@@ -167,33 +163,17 @@ def a_bad_linger_is_a_bad_argument(scene: Scene) -> None:
         call.fails("BadArgument", saying="WithLinger needs a duration" if scene.language == "go" else "linger must be a")
 
 
-@rule(38, seconds=5)
-def frequent_saves_warn_once_but_not_in_a_backlog(scene: Scene) -> None:
-    file = make_fast_file()
-    follower = follow_trickle(scene, backlog=10, file=file)
-    take(follower, 10 + MANY_SAVES)
-    same(list_lines(scene), [], "the warnings before the last save")
-    for count in 1, 10:
-        take(follower, count)
-        same(list_lines(scene), [describe_wear(scene, file, "PASS")], "the warnings")
+@rule(38, seconds=2)
+def a_follower_with_a_file_saves_a_steady_stream_four_times_a_second(scene: Scene) -> None:
+    follower = follow_trickle(scene, file=make_fast_file())
+    began = time.monotonic()
+    take(follower, 9)
+    seconds = time.monotonic() - began
+    check(1.99 <= seconds < 2 + 2 * SLACK, f"eight saves took {seconds:.2f} s")
 
 
-@rule(38, seconds=5, languages=("python", "go", "node"))
-def a_short_linger_warns(scene: Scene) -> None:
-    file = make_fast_file()
-    take(follow_trickle(scene, file=file, linger=0.001), MANY_SAVES + 10)
-    same(list_lines(scene), [describe_wear(scene, file, "the linger is only 1ms, so PASS")], "the warnings")
-
-
-@rule(38, seconds=5, languages=("python", "go", "node"))
-def full_batches_at_the_end_of_the_log_warn(scene: Scene) -> None:
-    file = make_fast_file()
-    take(follow_trickle(scene, file=file, limit=1, linger=1), MANY_SAVES + 10)
-    same(list_lines(scene), [describe_wear(scene, file, "full batches do not linger, so raise the limit")], "the warnings")
-
-
-@rule(38, seconds=5, languages=("python", "go", "node"))
-def a_follower_with_linger_0_or_without_a_file_does_not_warn(scene: Scene) -> None:
+@rule(38)
+def a_follower_with_linger_0_or_without_a_file_asks_again_at_once(scene: Scene) -> None:
     for options in {"file": make_fast_file(), "linger": 0}, {"position": "0:0"}:
-        take(follow_trickle(scene, **options), MANY_SAVES + 1)
-    same(list_lines(scene), [], "the warnings")
+        follower = follow_trickle(scene, **options)
+        until(lambda follower=follower: follower.do("next") and measure_next(follower) < 0.1, f"a quick batch with {options}")

@@ -7,7 +7,7 @@ from typing import Any
 
 from drivers import PATIENCE, SLACK, Call, Handle
 from proxy import FROM_GATEWAY, RECORD_HEAD, Request, answer, forward, hang, hang_up
-from scene import BOTH, Scene, check, make_records, rule, same, until
+from scene import BOTH, Scene, check, let_records_age, make_records, rule, same, until
 
 FILE = Path("position")
 
@@ -214,6 +214,7 @@ def the_next_batch_counts_what_retention_took(scene: Scene) -> None:
 @rule(14, ways=BOTH)
 def the_start_is_saved_first_and_since_applies_only_without_it(scene: Scene) -> None:
     scene.fill(["old"])
+    let_records_age()
     scene.topic.follow(file=FILE.name, since="now").start("next")
     until(read_position, "the position file")
     scene.driver.kill()

@@ -7,7 +7,7 @@ from typing import Any
 from drivers import Handle
 from jobs import list_skips
 from proxy import FROM_GATEWAY, Proxy, Request, Step, answer, format_answer, forward, hang
-from scene import BOTH, Scene, check, make_records, rule, same, until
+from scene import BOTH, Scene, check, let_records_age, make_records, rule, same, until
 
 Batch = dict[str, Any]
 
@@ -36,6 +36,7 @@ def open_with_pages(scene: Scene, step: Step) -> Handle:
 def with_nothing_new_it_ends_and_saves_its_start(scene: Scene) -> None:
     same(follow_to_end(scene.topic), [], "the batches of an empty topic")
     scene.fill(["old"])
+    let_records_age()
     same(follow_to_end(scene.topic, file="position", since="now"), [], "the batches of the first run")
     scene.fill(["new"], 2)
     same(follow_to_end(scene.topic, file="position", until="1h"), [], "the batches until an earlier time")

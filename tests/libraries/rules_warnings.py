@@ -7,7 +7,7 @@ from pathlib import Path
 from drivers import PATIENCE, Handle
 from jobs import DIRECTORY, Job, apply_advice, catch_up, describe_closed, describe_step
 from proxy import NOT_STORED, Request, answer, forward, hang
-from scene import WITH_PRODUCER, Scene, check, make_records, rule, same, until
+from scene import WITH_PRODUCER, Scene, check, let_records_age, make_records, rule, same, until
 
 OUTAGE = answer(503, NOT_STORED)
 RETRYING, AGAIN = "NAME: 503 the proxy's reason; retrying", "NAME: the gateway answers again"
@@ -98,6 +98,7 @@ def a_consumer_reports_its_first_start_once_if_the_topic_has_records(scene: Scen
     fill_after_retention(scene)
     for share in 0, 1, 0:
         catch_up(topic, share=[share, 2])
+    let_records_age()
     catch_up(topic, directory="late", since="now")
     catch_up(topic, directory="moved", position="0:6,1:1")
     expect_warnings(scene, describe_first_start(DIRECTORY, 7, 0), describe_first_start(Path.cwd() / "late", 0, 7),
@@ -143,6 +144,7 @@ def a_follower_reports_a_new_file_once_if_the_topic_has_records(scene: Scene) ->
     topic.follow().do("next")
     for _ in range(2):
         begin("all", limit=1)
+    let_records_age()
     begin("late", since="now")
     begin("part", partitions=[1], offsets={"1": 1})
     expect_warnings(scene, *(describe_first_start(Path.cwd() / name, *counts)

@@ -4,6 +4,7 @@ import json
 import os
 import re
 import signal
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -13,7 +14,7 @@ from typing import Any
 from urllib.parse import quote
 
 from case import Case, Failure, run, wait_for
-from drivers import PATIENCE, Driver, Handle
+from drivers import PATIENCE, SLACK, Driver, Handle
 from mishaps import start_again
 from proxy import Proxy
 from roles import Role
@@ -70,6 +71,11 @@ def until(condition: Callable[[], object], what: str) -> None:
 def make_records(count: int, size: int = 0, first: int = 0) -> list[str]:
     """Records that sort in their order."""
     return [f"r{number:06}".ljust(size, "x") for number in range(first, first + count)]
+
+
+def let_records_age() -> None:
+    """A consumer or follower that starts at "now" may also get the records of the last second, or more on a busy machine."""
+    time.sleep(1.3 + SLACK)
 
 
 def mount_small_disk(directory: Path) -> None:

@@ -342,6 +342,7 @@ part_from_kafka() {
 }
 
 part_libraries() {
+	build_gcc_tests tests/faults/wallclock.so || return
 	build_mock_cluster && work_in_memory && run libraries tests/libraries/run.py --kafka
 }
 
@@ -352,7 +353,7 @@ part_sites() {
 }
 
 part_variants() {
-	build_mock_cluster && work_in_memory || return
+	build_gcc_tests tests/faults/wallclock.so && build_mock_cluster && work_in_memory || return
 	run variants tests/examples/run.py --variants
 	grep '^| ' "$logs/variants.log"
 	run libraries tests/libraries/run.py --variants --kafka

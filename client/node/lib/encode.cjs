@@ -19,7 +19,8 @@ function checkInteger(name, value, min = 0) {
  * @param {string} name @param {Iterable<T>} values @param {(value: T) => U} convert
  */
 function toArray(name, values, convert) {
-	if (typeof values !== "object" || ArrayBuffer.isView(values) || !values?.[Symbol.iterator])
+	const isOneValue = values instanceof String || ArrayBuffer.isView(values);
+	if (typeof values !== "object" || isOneValue || !values?.[Symbol.iterator])
 		throw new TypeError(`${name} must be an array or another iterable`);
 	return Array.from(values, convert);
 }
@@ -62,16 +63,6 @@ function encodeKey(key) {
 function encodeAck(ack = "written") {
 	if (ack !== "written" && ack !== "forced") throw new TypeError('ack must be "written" or "forced"');
 	return ack === "forced" ? "&ack=forced" : "";
-}
-
-/** @param {string} parameter @param {string | Date | undefined} time @param {string} option Its name for the caller. */
-function encodeTime(parameter, time, option = parameter) {
-	if (time === undefined) return "";
-	if (time === "now") return "&offset=now"; // As a time, "now" would be exact only to a second.
-	if (typeof time === "string" && time !== "") return `&${parameter}=${encodeURIComponent(time)}`;
-	if (time instanceof Date && !Number.isNaN(time.getTime()))
-		return `&${parameter}=%40${(Math.max(0, time.getTime()) / 1000).toFixed(3)}`;
-	throw new TypeError(`${option} must be a valid Date, or text such as "5m"`);
 }
 
 /** @param {string} position */
@@ -142,5 +133,5 @@ function unpool(bytes, capacity = bytes.length) {
 
 module.exports = {
 	checkInteger, checkOffsets, checkPartitions, checkShare, encodeAck, encodeKey, encodeOffsets, encodePosition, encodeReader,
-	encodeTime, frameKey, frameRecord, toArray, unpool,
+	frameKey, frameRecord, toArray, unpool,
 };

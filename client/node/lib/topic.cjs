@@ -4,7 +4,7 @@ const { Consumer } = require("./consumer.cjs");
 const { Deadline } = require("./deadline.cjs");
 const symbols = require("./dispose.cjs");
 const {
-	checkInteger, checkOffsets, checkPartitions, encodeAck, encodeKey, encodeTime, frameKey, frameRecord, toArray,
+	checkInteger, checkOffsets, checkPartitions, encodeAck, encodeKey, frameKey, frameRecord, toArray,
 } = require("./encode.cjs");
 const { OutcomeUnknown } = require("./errors.cjs");
 const { Follower } = require("./follower.cjs");
@@ -13,6 +13,7 @@ const { fetchOffsets, fetchPartitions } = require("./offsets.cjs");
 const { checkOptions } = require("./options.cjs");
 const { Producer } = require("./producer.cjs");
 const { read } = require("./read.cjs");
+const { encodeTime } = require("./times.cjs");
 
 /** @import * as api from "../index.cjs" */
 

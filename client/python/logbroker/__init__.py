@@ -13,7 +13,8 @@ from ._gateway import VERSION as _VERSION
 from ._gateway import Warn
 from ._offsets import Offsets, OnGap
 from ._producer import Producer
-from ._records import Ack, Batch, Data, Place, Record, Since
+from ._records import Ack, Batch, Data, Place, Record
+from ._times import Since
 from ._topic import AsyncTopic, Topic
 
 __version__ = _VERSION

@@ -12,7 +12,8 @@ from typing import Literal, NamedTuple, Union
 
 from ._errors import log_loss
 from ._gateway import Gateway, Get
-from ._records import Since, format_partitions, join_numbers
+from ._records import format_partitions, join_numbers
+from ._times import Since
 
 Offsets = Union[Mapping[int, int], Mapping[str, int], None]  # JSON turns the keys into strings.
 OnGap = Literal["fail", "earliest"]

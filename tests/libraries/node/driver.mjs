@@ -19,6 +19,7 @@ function makeOptions(call) {
 	const getTime = (name) => `${name}_time` in given ? new Date(1000 * given[`${name}_time`]) : given[name];
 	return {
 		...given,
+		...call.position === null && { position: null },
 		name: given.label,
 		key: toBytes(call.key),
 		keys: call.keys?.map(toBytes),

@@ -195,7 +195,7 @@ def test_a_disabled_logger_hides_no_lost_records() -> None:
         import logging.config
         def lose(directory, topic=topic):
             topic._gateway.warn_of_skip(logbroker._answer.Answer("HTTP/1.1 200 OK\\r\\nLogbroker-Skipped: 777\\r\\n", 200))
-            topic.consumer(directory, since="now", until="now").run(print)
+            topic.consumer(directory, since="+1h", until="now").run(print)
             with open(f"{directory}/0", "w") as file:
                 file.write(f"@{int(time.time()) + 9999}")
             topic.consumer(directory, until="now").run(print)

@@ -275,26 +275,25 @@ def test_an_append_that_gets_its_connection_too_late_says_that_it_waited() -> No
     """)
 
 
-def test_a_dict_of_records_causes_a_warning_unless_it_has_keys() -> None:
+def test_a_dict_or_a_data_frame_as_records_is_refused() -> None:
     run("""
         import types
 
         class Frame(list):
             columns = ["a"]
 
-        warnings, pairs = [], {"a": "1"}
-        plain, later = (kind(url, warn=warnings.append) for kind in (logbroker.Topic, logbroker.AsyncTopic))
-        plain.append_many(pairs, timeout=60)
-        plain.append_batch(types.MappingProxyType(pairs), timeout=60)
-        asyncio.run(later.append_many(pairs, timeout=60))
-        asyncio.run(later.append_batch(pairs, timeout=60))
-        plain.append_many(Frame("a"), timeout=60)
-        assert len(warnings) == 5 and all("only its keys are stored" in text for text in warnings), warnings
-        plain.append_many(pairs, keys=pairs.values(), timeout=60)
-        asyncio.run(later.append_many(pairs, keys=pairs.values(), timeout=60))
-        plain.append_many(list(pairs), timeout=60)
-        assert len(warnings) == 5, warnings
-        assert [record.data for record in topic.read(timeout=60)] == [b"a"] * 8
+        pairs, later = {"a": "1"}, logbroker.AsyncTopic(url)
+        calls = [topic.append_many, topic.append_batch, lambda records: topic.append_many(records, keys=["k"]),
+                 lambda records: asyncio.run(later.append_many(records)), lambda records: asyncio.run(later.append_batch(records))]
+        for call in calls:
+            for records in pairs, types.MappingProxyType(pairs), Frame("a"):
+                try:
+                    call(records)
+                    raise AssertionError(f"{records} was accepted")
+                except TypeError as error:
+                    assert "records must be a list, not a" in str(error), error
+        topic.append_many(pairs.values(), keys=pairs, timeout=60)
+        assert [record.data for record in topic.read(timeout=60)] == [b"1"]
     """)
 
 
