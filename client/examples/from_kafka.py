@@ -1,6 +1,6 @@
 """Copies a topic from Apache Kafka while it is in use, and prints the position at which the ported consumers start.
 
-Copy this program, and adapt to_record(). It needs confluent-kafka and the library logbroker. It only reads from Kafka.
+Copy this program, and adapt to_record() if you like. It needs confluent-kafka and the library logbroker. It only reads from Kafka.
 See logbroker-from-kafka(7) for the steps of the move.
 
 The copy goes in steps, each with a range of offsets in every Kafka partition. The state file gets these ranges before the
@@ -11,6 +11,7 @@ compares those that are stored, and appends the rest.
 from __future__ import annotations
 
 import argparse
+import base64
 import ctypes
 import dataclasses
 import fcntl
@@ -50,11 +51,27 @@ def to_record(message: Message) -> bytes | None:
     if not value:
         raise Stop(
             f"{describe(message)} has an empty or null value, but a record needs at least 1 byte. "
-            f"To keep such messages, use the envelope of logbroker-from-kafka(7) in a new copy. {START_AGAIN}. "
+            f"To keep such messages, use --envelope in a new copy. {START_AGAIN}. "
             "To leave them out, let to_record() return None for them, and run this again. "
             f"But that brings deleted keys back: {LEAVE_OUT_DANGER}"
         )
     return value
+
+
+def to_envelope(message: Message) -> bytes:
+    """Return the record for --envelope. It keeps the whole message."""
+    headers: Any = message.headers() or []  # pairs of a name and bytes or None
+    envelope = {
+        "key": encode(message.key()),
+        "headers": [[name, encode(data)] for name, data in headers],
+        "time": message.timestamp()[1],
+        "value": encode(message.value()),
+    }
+    return json.dumps(envelope).encode()
+
+
+def encode(data: bytes | None) -> str | None:
+    return None if data is None else base64.b64encode(data).decode()
 
 
 class Stop(Exception):
@@ -310,9 +327,16 @@ class Kafka:
             "If it began after them, as with auto.offset.reset=latest, it may never commit there. "
             "Only in that case, stop it and start its ported consumer; after a copy, run this without --group to print the position"
         )
+        for partition, (commit, start) in enumerate(zip(commits, self.starts)):
+            if 0 <= commit < start:
+                raise Stop(
+                    f"Kafka has removed the offsets {commit} to {start - 1} of partition {partition}, "
+                    f"which the group {group} has not committed. If they are copied, its ported consumer can replay the topic. "
+                    f"To skip them, stop the group, and move it to offset {start} with kafka-consumer-groups.sh --reset-offsets"
+                )
         if max(commits) < 0 and self.starts != self.ends:
             raise Stop(f"the group {group} has no offsets in Kafka's topic {self.topic}; check its name. {advice}")
-        starts = [end if commit < 0 else max(commit, start) for commit, start, end in zip(commits, self.starts, self.ends)]
+        starts = [end if commit < 0 else commit for commit, end in zip(commits, self.ends)]
         for message in self.read(starts, self.ends):
             raise Stop(f"the group {group} has not finished: it has not committed {describe(message)}; let it run")
         starts = [start if commit < 0 else end for commit, start, end in zip(commits, self.starts, self.ends)]
@@ -333,7 +357,7 @@ class State:
     step: list[int] | None = None  # in Kafka: where a step ends that may be partly stored
     copied: int = 0
     left_out: int = 0
-    with_headers: int = 0
+    form: str | None = None  # "envelope" or "values-only", once an option has chosen
     is_closed: bool = False  # by --last
 
     def save(self, path: Path) -> None:
@@ -361,7 +385,7 @@ def lock_state(path: Path) -> None:
 class Copy:
     """The copy of one topic, and its state file."""
 
-    def __init__(self, kafka: Kafka, url: str, path: Path) -> None:
+    def __init__(self, kafka: Kafka, url: str, path: Path, form: str | None) -> None:
         self.kafka = kafka
         try:
             self.topic = logbroker.Topic(url)
@@ -371,6 +395,7 @@ class Copy:
         source = f"{kafka.topic} of the cluster {kafka.cluster}"
         target = url.rstrip("/").rpartition("/")[2]
         self.state = self.load_state(source, target) if path.exists() else self.make_state(source, target)
+        self.choose_form(form)
         self.check_kafka()
         self.check_ends(may_be_longer=self.state.step is not None or self.state.is_closed)
 
@@ -385,7 +410,9 @@ class Copy:
 
     def load_state(self, source: str, target: str) -> State:
         try:
-            state = State(**json.loads(self.path.read_bytes()))
+            members = dict(json.loads(self.path.read_bytes()))
+            members.pop("with_headers", None)  # a counter of release 1.13.0
+            state = State(**members)
         except (TypeError, ValueError):
             raise Stop(f"{self.path} is not a state file of this program; check its path") from None
         if (state.source, state.target) != (source, target):
@@ -395,6 +422,15 @@ class Copy:
         if state.step is not None:
             state.step += added
         return state
+
+    def choose_form(self, form: str | None) -> None:
+        state = self.state
+        if form is None or form == state.form:
+            return
+        has_begun = state.step is not None or state.copied + state.left_out > 0
+        if has_begun and "envelope" in (form, state.form):
+            raise Stop(f"this copy began without --{form}, and the topic would get records of two forms. {START_AGAIN}")
+        state.form = form
 
     def check_kafka(self) -> None:
         reached = self.state.step or self.state.offsets
@@ -439,25 +475,25 @@ class Copy:
         state.save(self.path)
         self.check_starts()
         self.check_ends(may_be_longer=False)
-        report(f"{state.copied} records are copied, and {state.left_out} left out; {state.with_headers} had headers")
-        if state.with_headers > 0:
-            report(
-                "a record has its headers only if to_record() puts them into it. If it has from the start, all is well. "
-                f"If you add that now, the copy must begin again, or the topic gets records of two forms. {START_AGAIN}"
+        report(f"{state.copied} records are copied, and {state.left_out} left out")
+
+    def convert(self, message: Message) -> bytes | None:
+        if (has_headers(message) or message.key()) and self.state.form is None:
+            raise Stop(
+                f"{describe(message)} has a key or headers, but a record is only a value. "
+                "Add --envelope to keep them, or --values-only to drop them"
             )
+        return to_envelope(message) if self.state.form == "envelope" else to_record(message)
 
     def copy_step(self, messages: Iterable[Message]) -> None:
         state = self.state
         step = list(state.offsets)
         batches: list[list[Entry]] = [[] for _ in state.ends]
         left_out = 0
-        with_headers = 0
         for message in messages:
             partition, offset = locate(message)
             step[partition] = offset + 1
-            if has_headers(message):
-                with_headers += 1
-            record = to_record(message)
+            record = self.convert(message)
             if record is None:
                 left_out += 1
             elif isinstance(record, bytes) and record:
@@ -474,7 +510,6 @@ class Copy:
         state.step = None
         state.ends = [end + len(batch) for end, batch in zip(state.ends, batches)]
         state.copied += sum(map(len, batches))
-        state.with_headers += with_headers
         state.left_out += left_out
 
     def append(self, partition: int, end: int, batch: list[Entry]) -> None:
@@ -550,6 +585,11 @@ def parse_arguments() -> argparse.Namespace:
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--last", action="store_true", help="copy the rest, close the state file, and print the position")
     action.add_argument("--group", help="copy nothing; print the position if this consumer group has finished on Kafka")
+    form = parser.add_mutually_exclusive_group()
+    form.add_argument(
+        "--envelope", dest="form", action="store_const", const="envelope", help="keep keys, headers, times and tombstones, as JSON"
+    )
+    form.add_argument("--values-only", dest="form", action="store_const", const="values-only", help="drop keys and headers")
     parser.add_argument("topic", help="the topic in Kafka")
     parser.add_argument("url", nargs="?", help="the topic here, such as http://localhost:9094/topics/orders")
     parser.add_argument("state", nargs="?", type=Path, help="a file that keeps the progress; the first run creates it")
@@ -575,7 +615,7 @@ def main() -> None:
         arguments.state = Path(os.path.realpath(arguments.state))
     lock_state(arguments.state)
     kafka = Kafka(settings, arguments.topic)
-    copy = Copy(kafka, arguments.url, arguments.state)
+    copy = Copy(kafka, arguments.url, arguments.state, arguments.form)
     if copy.state.is_closed:
         copy.check_no_newer_messages()
     elif arguments.group is not None:

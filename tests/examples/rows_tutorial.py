@@ -47,7 +47,7 @@ POSTGRES = [
     *(Display(PAGE, text) for text in ("dbname=store", "dbname=reports", "BEGIN")),
     *(Display("logbroker-postgres.7", text) for text in RELAY + LOADER),
 ]
-FROM_KAFKA = [Display("logbroker-from-kafka.7", text) for text in ("import logbroker", "def to_record", "get_value", "-m venv")]
+FROM_KAFKA = [Display("logbroker-from-kafka.7", text) for text in ("import logbroker", "get_value", "-m venv")]
 EXEMPT = {
     Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",
     Display("README.md", "events.consumer"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",

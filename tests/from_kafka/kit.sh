@@ -80,14 +80,17 @@ leave_out_empty_values() {
 	adapt 'def to_record(message): return message.value() or None'
 }
 
+# The option that copy and start_copy give. It may be empty.
+form=--values-only
+
 # copy [OPTION...]
 copy() {
-	python3 from_kafka.py -F kafka.conf "$@" "${KAFKA_TOPIC:-orders}" "$url" orders.state
+	python3 from_kafka.py -F kafka.conf ${form:+"$form"} "$@" "${KAFKA_TOPIC:-orders}" "$url" orders.state
 }
 
 # start_copy: sets $copier to the pid.
 start_copy() {
-	python3 from_kafka.py -F kafka.conf "${KAFKA_TOPIC:-orders}" "$url" orders.state 2>>copy.err &
+	python3 from_kafka.py -F kafka.conf "$form" "${KAFKA_TOPIC:-orders}" "$url" orders.state 2>>copy.err &
 	copier=$!
 }
 
@@ -149,7 +152,7 @@ run_consumer() {
 move() {
 	local group position ported
 	if [ "$1" = envelope ]; then
-		adapt "$(print_page Display 'def to_record')"
+		form=--envelope
 	else
 		leave_out_empty_values
 	fi
@@ -160,7 +163,7 @@ move() {
 	adapt 'STEP_BYTES = 30_000'
 	kill_copies "$2"
 	write_to_kafka 1000 >>ledger &
-	type_page 'kafka.conf orders' 2>>copy.err
+	eval "$(print_page Session 'kafka.conf orders' | sed "s/-F/$form &/")" 2>>copy.err
 	wait $!
 	write_to_kafka 1000 >>ledger
 	position=$(type_page --last 2>>copy.err)

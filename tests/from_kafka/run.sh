@@ -34,16 +34,40 @@ the_envelope_keeps_headers_times_and_tombstones() {
 	begin 0
 	client send <<<'{"partition": 0, "key": "k", "value": null, "timestamp": 1234, "headers": {"a": "b"}}
 		{"partition": 0, "key": "k", "value": "x\n"}'
-	adapt "$(print_page Display 'def to_record')"
-	copy 2>copy.err
-	grep -q '2 records are copied, and 0 left out; 1 had headers' copy.err
-	grep -q 'headers only if.*the copy must begin again.*new state file' copy.err
+	form=--envelope copy 2>copy.err
+	grep -q '2 records are copied, and 0 left out$' copy.err
+	stops_with 'began without --values-only.*two forms' copy
 	logbroker consume orders | eval "$(print_page Session @base64d | sed s/alice/k/)" | cmp - <(printf '\nx\n\n')
 	logbroker consume orders | type_page @base64d | cmp - /dev/null
 	logbroker consume orders | sed -n 1p | grep -qxF '{"key": "aw==", "headers": [["a", "Yg=="]], "time": 1234, "value": null}'
 	python3 -c "$(print_page Display get_value)
 import logbroker
 assert [get_value(record) for record in logbroker.Topic('$url').read()] == [None, b'x\n']"
+}
+
+# The argument is a member of the second message. The state file remembers the option.
+a_key_or_a_header_stops_the_copy_until_an_option_decides() {
+	local form=
+	begin 0
+	client send <<<'{"partition": 0, "value": "a"}'
+	copy 2>copy.err
+	client send <<<"{\"partition\": 0, \"value\": \"b\", $1}"
+	stops_with "offset 1 of Kafka's partition 0 has a key or headers.*--envelope.*--values-only" copy --last
+	stops_with 'began without --envelope' copy --envelope
+	[ "$(count_records)" -eq 1 ]
+	copy --values-only 2>copy.err
+	client send <<<"{\"partition\": 0, \"value\": \"c\", $1}"
+	copy 2>copy.err
+	[ "$(logbroker consume orders | sort | xargs)" = 'a b c' ]
+}
+
+a_state_file_of_1_13_0_is_continued() {
+	begin 0
+	copy 2>copy.err
+	jq 'del(.form) | .with_headers = 0' orders.state >old.state
+	mv old.state orders.state
+	client send <<<'{"partition": 0, "value": "a"}'
+	[ "$(copy --last 2>copy.err)" = 0:1,1:0,2:0,3:0 ]
 }
 
 keys_go_where_the_tool_sends_them_and_others_keep_their_partition() {
@@ -98,7 +122,7 @@ a_killed_run_is_continued() {
 	write_to_kafka 100 >>ledger
 	copy 2>copy.err
 	replay_has_the_ledger plain
-	grep -q "$(count_records) records are copied, and $(grep -c ' -$' ledger) left out; 3100 had headers" copy.err
+	grep -q "$(count_records) records are copied, and $(grep -c ' -$' ledger) left out" copy.err
 }
 
 # a_foreign_record_in_an_open_step_is_found PARTITION: the run has stored the batch of partition 0 only.
@@ -270,6 +294,20 @@ a_log_start_after_the_copy_stops_it() {
 	stops_with 'Kafka has removed the offsets 8 to .* of partition 0.*retention' copy
 }
 
+# The mock cannot remove a partition's last message, so the program is told that retention has emptied the topic.
+a_group_that_retention_has_overtaken_has_not_finished() {
+	begin 0
+	printf '{"partition": 0, "value": "%s"}\n' a b c | client send
+	client consume billing 1 >/dev/null
+	adapt '
+class Consumer(Consumer):
+    def get_watermark_offsets(self, place, timeout): return [super().get_watermark_offsets(place, timeout)[1]] * 2'
+	stops_with 'removed the offsets 1 to 2 of partition 0, which the group billing has not.*to offset 3 ' \
+	    python3 from_kafka.py -F kafka.conf --group billing orders
+	client consume billing 2 >/dev/null
+	python3 from_kafka.py -F kafka.conf --group billing orders 2>copy.err
+}
+
 an_empty_value_stops_the_copy() {
 	begin 0
 	client send <<<"{\"partition\": 1, \"value\": \"a\"}
@@ -418,6 +456,9 @@ fi
 check the_printed_steps_move_two_groups plain 0
 check the_printed_steps_move_two_groups envelope 3
 check the_envelope_keeps_headers_times_and_tombstones
+check a_key_or_a_header_stops_the_copy_until_an_option_decides '"key": "k"'
+check a_key_or_a_header_stops_the_copy_until_an_option_decides '"headers": {"trace": null}'
+check a_state_file_of_1_13_0_is_continued
 check keys_go_where_the_tool_sends_them_and_others_keep_their_partition
 check partitions_are_merged_by_time
 check the_position_is_printed_only_when_the_records_are_on_the_disk
@@ -435,6 +476,7 @@ check a_lost_kafka_stops_the_run
 check a_producer_during_the_last_run_prevents_a_position
 check a_forgotten_producer_is_noticed
 check a_log_start_after_the_copy_stops_it
+check a_group_that_retention_has_overtaken_has_not_finished
 check an_empty_value_stops_the_copy null
 check an_empty_value_stops_the_copy '""'
 check a_large_record_names_the_setting

@@ -15,7 +15,7 @@ measure() {
 
 # copy_history RECORDS: copies that history, and then 1,000 new records with --last. Sets $seconds, $mib and $last_seconds.
 copy_history() {
-	local command=(python3 from_kafka.py -F kafka.conf "history-$1" "$url" "$1.state")
+	local command=(python3 from_kafka.py -F kafka.conf --values-only "history-$1" "$url" "$1.state")
 	logbroker trim --all --apply orders >trim.err 2>&1
 	read -r seconds mib < <(measure "${command[@]}")
 	has_records "$1"
