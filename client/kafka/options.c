@@ -14,7 +14,8 @@
 
 #define SEE_HELP "; see logbroker-kafka --help"
 
-enum { OPTION_LISTEN = 256, OPTION_GATEWAY, OPTION_NO_OLD_DATA, OPTION_READ_ONLY, OPTION_SHARED, OPTION_TIMEOUT, OPTION_VERSION };
+enum { OPTION_LISTEN = 256, OPTION_ACCEPT_RETENTION, OPTION_GATEWAY, OPTION_NO_OLD_DATA, OPTION_READ_ONLY, OPTION_SHARED,
+	OPTION_TIMEOUT, OPTION_VERSION };
 enum { DEFAULT_TIMEOUT_MS = 30 * 1000, MAX_TIMEOUT_MS = 3600 * 1000 };
 
 static const char help[] =
@@ -34,7 +35,8 @@ static const char help[] =
     "  --gateway             also serve HTTP, on the addresses of [gateway] in broker.ini\n"
     "  --shared              let other machines write these topics too; refuse conditional appends\n"
     "  --read-only           refuse writes\n"
-    "  --no-old-data         start although data_dir is missing or unused: there are no old logs to check\n"
+    "  --no-old-data         write without -f, or with a missing or unused data_dir: there are no old logs to check\n"
+    "  --accept-retention    let Kafka's retention delete records that the broker would keep\n"
     "  --timeout TIME        how long to wait for Kafka or the broker [30s]\n"
     "  -v                    log more\n"
     "  -h, --help            this text\n"
@@ -44,6 +46,7 @@ static const char help[] =
     "logbroker-kafka(8) has the steps of a move to Kafka.\n";
 
 static const struct option long_options[] = {
+	{ "accept-retention", no_argument, NULL, OPTION_ACCEPT_RETENTION },
 	{ "gateway", no_argument, NULL, OPTION_GATEWAY },
 	{ "help", no_argument, NULL, 'h' },
 	{ "listen", required_argument, NULL, OPTION_LISTEN },
@@ -91,6 +94,9 @@ take_option(struct kafka_options *options, int option, const char *argument)
 		break;
 	case OPTION_LISTEN:
 		options->listen = optarg;
+		break;
+	case OPTION_ACCEPT_RETENTION:
+		options->accept_retention = true;
 		break;
 	case OPTION_GATEWAY:
 		options->gateway = true;

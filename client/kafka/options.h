@@ -16,6 +16,7 @@ struct kafka_options {
 	bool shared;		/* other programs may write the topics too */
 	bool read_only;
 	bool no_old_data;
+	bool accept_retention;	/* Kafka may delete records that the broker would keep */
 	int timeout_ms;		/* --timeout, for one query to Kafka or the broker */
 	char **topics;		/* valid and distinct; only serve may have none */
 	size_t topic_count;

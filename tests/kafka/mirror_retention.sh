@@ -138,6 +138,23 @@ records_that_kafka_removed_fail_only_verify() {
 	gives 8 'Kafka starts at offset 2' verify
 }
 
+# The argument is a setting of the Kafka topic.
+retention_in_kafka_needs_the_option() {
+	local verb
+	start_both 1
+	seq 3 | append 0
+	mock_topic t 1 "$1"
+	for verb in verify status mirror; do
+		gives 3 "$1.*--accept-retention" $verb
+	done
+	gives 7 'Kafka ends at offset 0' verify --accept-retention
+	start_mirror --accept-retention t
+	await gives 0 '3 records from offset 0 are equal' verify --accept-retention
+	gives 3 "$1" verify
+}
+
+check_together retention_in_kafka_needs_the_option retention.ms=604800000
+check_together retention_in_kafka_needs_the_option retention.bytes=1000000
 check_together fillers_are_deleted_and_records_are_kept
 check_together a_fill_continues_after_a_kill_and_follows_retention start.0=0	# killed before DeleteRecords
 check_together a_fill_continues_after_a_kill_and_follows_retention start.0=2	# killed between two rounds

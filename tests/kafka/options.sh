@@ -35,7 +35,8 @@ a_windows_file_is_read_and_later_settings_win() {
 	mock_topic t 1
 	printf '\xEF\xBB\xBF# note\r\n\r\n\tclient.rack = a=b #c \r\nclient.id=first\r\ntopic.acks=-1\r\nenable.idempotence=1' \
 	    >k.conf
-	logbroker-kafka serve -F kafka.conf -F k.conf -X client.id=second -X debug=conf --listen 127.0.0.1:0 t 2>run.err &
+	logbroker-kafka serve -F kafka.conf -F k.conf -X client.id=second -X debug=conf --no-old-data --listen 127.0.0.1:0 t \
+	    2>run.err &
 	await grep -qs '^ready:' run.err
 	grep -q 'client.rack = a=b #c$' run.err
 	grep -q 'client.id = second$' run.err
@@ -44,7 +45,8 @@ a_windows_file_is_read_and_later_settings_win() {
 statistics_are_not_collected() {
 	start_mock 1
 	mock_topic t 1
-	logbroker-kafka serve -F kafka.conf -X statistics.interval.ms=1 -X debug=conf --listen 127.0.0.1:0 t 2>run.err &
+	logbroker-kafka serve -F kafka.conf -X statistics.interval.ms=1 -X debug=conf --no-old-data --listen 127.0.0.1:0 t \
+	    2>run.err &
 	await grep -qs '^ready:' run.err
 	[[ $(<run.err) != *'statistics.interval.ms = 1'* ]]
 }
@@ -59,7 +61,8 @@ a_signal_ends_the_first_process_of_a_container() {
 	start_mock 1
 	mock_topic t 1
 	mock down 1
-	unshare -rpf --kill-child logbroker-kafka serve -F kafka.conf --timeout 60s --listen 127.0.0.1:0 t 2>run.err &
+	unshare -rpf --kill-child logbroker-kafka serve -F kafka.conf --timeout 60s --no-old-data --listen 127.0.0.1:0 t \
+	    2>run.err &
 	await grep -qs 'Connection refused' run.err
 	terminate_first_process $!
 }

@@ -6,7 +6,7 @@ set -u
 # shellcheck source=tests/kafka/mock.sh
 . "$(dirname "$0")/mock.sh"
 secret=s3cr3t.word
-serve=(logbroker-kafka serve -F kafka.conf --listen 127.0.0.1:0 t)
+serve=(logbroker-kafka serve -F kafka.conf --no-old-data --listen 127.0.0.1:0 t)
 
 shows_no_secret() {
 	[ -r "$1" ] && ! grep -a s3cr3t "$1"

@@ -5,6 +5,8 @@
 # shellcheck source=tests/kafka/mock.sh
 . "$(dirname "$0")/mock.sh"
 
+shipper_mocks=$(realpath "$(dirname "$0")/../blackbox/shipper")
+
 # prepare TOPICS [KAFKA_SETTING...]: Kafka has topic t, and data_dir has topic old.
 prepare() {
 	start_mock
@@ -32,6 +34,12 @@ expect_refusal() {
 	local status=0
 	timeout 100 logbroker-kafka serve -F kafka.conf -f broker.ini "${@:2}" 2>serve.err || status=$?
 	[ $status -eq 3 ]
+	grep -q "$1" serve.err
+}
+
+# expect_refusal_without_file MESSAGE [OPTION...]
+expect_refusal_without_file() {
+	has_status 3 timeout 100 logbroker-kafka serve -F kafka.conf --listen 127.0.0.1:0 "${@:2}" t 2>serve.err
 	grep -q "$1" serve.err
 }
 
@@ -71,22 +79,73 @@ a_log_that_ends_with_another_record_is_refused() {
 }
 
 the_rehearsal_needs_no_data_dir_and_warns_of_ack_forced() {
-	prepare 't = 2' flush.messages=2
+	prepare 't = 2\n[log]\nvisibility = written' flush.messages=2
 	rm -r data
 	start_serve -f broker.ini --read-only
 	stop_serve
 	grep -q "topic 't' will refuse ack forced" serve.err
 }
 
-# the_default_visibility_demands_no_durable_topic ARGUMENT...
-the_default_visibility_demands_no_durable_topic() {
+a_topic_that_is_not_durable_needs_visibility_written() {
 	prepare 't = 2' flush.messages=2
-	start_serve "$@"
-	logbroker produce -b "$address" t/0 <<<first
-	logbroker produce -b "$address" t/0 <<<second
-	[ "$(logbroker consume -b "$address" t/0 | xargs)" = 'first second' ]
+	expect_refusal "'t' is not durable.*min.insync.replicas.*visibility = written"
+	expect_refusal 'not durable' --read-only
+	expect_refusal_without_file 'not durable' --no-old-data
+	start_serve --read-only --listen 127.0.0.1:0 t
 	stop_serve
-	[ "$(grep -c "topic 't' .*can lose its acknowledged records; set min.insync.replicas" serve.err)" -eq 1 ]
+	printf '[topic t]\nvisibility = written\n' >>broker.ini
+	start_serve -f broker.ini
+	logbroker produce -b "$address" t/0 <<<first
+	[ "$(logbroker consume -b "$address" t/0)" = first ]
+	stop_serve
+}
+
+# a_shorter_retention_in_kafka_is_refused KAFKA_SETTING LONGER_KEY EQUAL_KEY
+a_shorter_retention_in_kafka_is_refused() {
+	prepare 't = 2' "$1"
+	expect_refusal "$1.*--accept-retention"
+	printf '[log]\n%s\n' "$2" >>broker.ini
+	expect_refusal "$1"
+	start_serve -f broker.ini --accept-retention
+	stop_serve
+	sed -i "\$c $3" broker.ini
+	start_serve -f broker.ini
+	echo "${1%0}" >>"$MOCK_TOPICS/t"
+	await grep -q "cannot restart until topic 't' is fixed" serve.err
+	stop_serve
+}
+
+a_writer_without_a_file_needs_no_old_data() {
+	prepare ''
+	expect_refusal_without_file 'without -f.*--no-old-data'
+}
+
+# As on another machine than the broker's. A private, empty /var/lib hides this machine's data.
+a_missing_default_data_dir_is_refused() {
+	unshare -rm mount -t tmpfs empty /var/lib 2>/dev/null || { skip 'no mount namespaces' "${FUNCNAME[0]}"; return; }
+	prepare 't = 2'
+	sed -i /^data_dir/d broker.ini
+	has_status 3 timeout 100 unshare -rm sh -c \
+	    'mount -t tmpfs empty /var/lib && exec logbroker-kafka serve -F kafka.conf -f broker.ini' 2>serve.err
+	grep -q '/var/lib/logbroker: No such file.*--no-old-data' serve.err
+}
+
+# This journalctl prints the file "output", and exits.
+the_shipper_starts_only_with_a_rule_for_readers() {
+	local shipper=(env "PATH=$shipper_mocks:$PATH" logbroker-journal)
+	prepare 't = 2'
+	echo '{"__CURSOR":"s=1","MESSAGE":"1"}' >output
+	start_serve -f broker.ini -X fetch.wait.max.ms=5
+	has_status 1 "${shipper[@]}" "$address" t 2>shipper.err
+	grep -q 'has no access rules' shipper.err
+	logbroker consume -b "$address" t | cmp - /dev/null
+	printf '[topic t]\nallow_read = 127.0.0.0/8\n' >>broker.ini
+	kill -HUP "$serve"
+	await grep -q reloaded serve.err
+	has_status 1 "${shipper[@]}" "$address" t 2>shipper.err
+	grep -q 'journalctl has exited' shipper.err
+	logbroker consume -b "$address" t | cmp - output
+	stop_serve
 }
 
 old_logs_that_cannot_be_checked_are_refused() {
@@ -186,7 +245,7 @@ a_new_topic_is_created_and_unnamed_ones_are_left_out() {
 
 without_a_file_kafka_gives_the_partition_count() {
 	prepare ''
-	start_serve --listen 127.0.0.1:0 t
+	start_serve --no-old-data --listen 127.0.0.1:0 t
 	grep -q '^ready: .* partitions=2 ' serve.err
 	stop_serve
 }
@@ -235,10 +294,13 @@ a_killed_serve_leaves_no_socket_to_kafka() {
 check the_start_is_refused '2 partitions in Kafka but 3' 't = 3'
 check the_start_is_refused 'to -1, and then cleanup.policy=delete' 't = 2' cleanup.policy=compact
 check the_start_is_refused 'copy it first' 'old = 1'
-check the_start_is_refused 'visibility = durable' 't = 2\n[log]\nvisibility = durable' flush.messages=2 min.insync.replicas=2
-check the_start_is_refused 'visibility = durable' 't = 2\n[topic t]\nvisibility = durable' flush.messages=2
-check the_default_visibility_demands_no_durable_topic -f broker.ini
-check the_default_visibility_demands_no_durable_topic --listen 127.0.0.1:0 t
+check the_start_is_refused 'not durable' 't = 2' flush.messages=2 min.insync.replicas=2
+check a_topic_that_is_not_durable_needs_visibility_written
+check a_shorter_retention_in_kafka_is_refused retention.ms=604800000 'retention_age = 8d' 'retention_age = 7d'
+check a_shorter_retention_in_kafka_is_refused retention.bytes=10737418240 'retention_bytes = 11GiB' 'retention_bytes = 10GiB'
+check a_writer_without_a_file_needs_no_old_data
+check a_missing_default_data_dir_is_refused
+check the_shipper_starts_only_with_a_rule_for_readers
 check writing_needs_a_stopped_broker_and_a_complete_copy
 check a_log_that_ends_with_another_record_is_refused crc32c lame
 check a_log_that_ends_with_another_record_is_refused plain ate

@@ -174,7 +174,7 @@ START_TEST(forced_and_the_record_limit_follow_the_settings_in_kafka)
 {
 	int fd;
 
-	serve_configure("flush.messages=2\nmax.message.bytes=1074", "");
+	serve_configure("flush.messages=2\nmax.message.bytes=1074", "[log]\nvisibility = written");
 	ck_assert_int_eq(ask_record_limit(fd = serve_start(NULL)), 1000);
 	ck_assert_int_eq(produce_bytes(fd, WIRE_WRITTEN, 1001), WIRE_RECORD_TOO_LARGE);
 	ck_assert_int_eq(produce_bytes(fd, WIRE_FORCED, 1), WIRE_STORAGE_FAILURE);

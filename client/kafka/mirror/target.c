@@ -65,10 +65,11 @@ target_check_topics(struct mirror *mirror, bool create_missing)
 		if (topic.partitions != pair->partition_count)
 			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "topic '%s' has %d partitions in Kafka and %d in the "
 			    "broker; make the counts equal", pair->topic, topic.partitions, pair->partition_count);
-		if (create_missing && pair->partition == 0 && (topic.retention_ms >= 0 || topic.retention_bytes >= 0))
-			log_warning("Kafka topic '%s' has retention.ms=%" PRId64 " and retention.bytes=%" PRId64 "; records keep "
-			    "their age, so Kafka may remove old ones at once", pair->topic, topic.retention_ms,
-			    topic.retention_bytes);
+		/* The protocol does not report the broker's retention, so any limit may be the shorter one. */
+		if ((topic.retention_ms >= 0 || topic.retention_bytes >= 0) && !mirror->options->accept_retention)
+			return pairs_fail(mirror, NULL, KAFKA_EXIT_REFUSED, "Kafka topic '%s' has retention.ms=%" PRId64 " and "
+			    "retention.bytes=%" PRId64 ", so Kafka may delete copied records at once; set both to -1 for the "
+			    "move, or add --accept-retention", pair->topic, topic.retention_ms, topic.retention_bytes);
 		pair->target.max_message_bytes = topic.max_message_bytes;
 	}
 	return 0;

@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "client/kafka/serve/loop.h"
-#include "common/config/defaults.h"
 #include "worker/recovery/stop_marker.h"
 #include "worker/storage/file.h"
 #include "worker/storage/segment.h"
@@ -183,23 +182,22 @@ check_partition_counts(const char *config)
 int
 takeover_open(const struct kafka_options *options)
 {
-	bool named = setup.sources[KEY_DATA_DIR].line != 0;
-
 	if (options->read_only)
 		return KAFKA_EXIT_DONE;
 	if (options->config == NULL) {
-		if (!options->no_old_data)
-			log_warning("without -f, serve checks no old logs; "
-			    "if a broker had these topics, use -f with its broker.ini");
-		return KAFKA_EXIT_DONE;
+		if (options->no_old_data)
+			return KAFKA_EXIT_DONE;
+		log_error("without -f, serve cannot check that Kafka has all records of a broker; add -f with the broker's "
+		    "broker.ini; if there are no old logs, add --no-old-data");
+		return KAFKA_EXIT_REFUSED;
 	}
 	if ((data_fd = open(setup.data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0) {
-		if (!options->no_old_data && (named || errno != ENOENT))
+		if (!options->no_old_data)
 			return refuse_data_dir(strerror(errno));
 		log_info("no old logs are checked: %s: %s", setup.data_dir, strerror(errno));
 		return KAFKA_EXIT_DONE;
 	}
-	if (!options->no_old_data && named && !is_used())
+	if (!options->no_old_data && !is_used())
 		return refuse_data_dir("no broker has used it");
 	return check_partition_counts(options->config);
 }

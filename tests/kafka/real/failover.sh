@@ -36,7 +36,7 @@ acknowledged_records_keep_their_offsets_when_the_leader_dies() {
 	start_cluster 3
 	new_topic 1
 	kafka_topic "$topic" 1 min.insync.replicas=2
-	start_serve serve --listen 127.0.0.1:0 "$topic"
+	start_serve serve --no-old-data --listen 127.0.0.1:0 "$topic"
 	export LOGBROKER_ADDR=$serve_address
 	touch acknowledged interruptions
 	logbroker follow --from earliest --checkpoint checkpoint "$topic" >followed 2>follow.err &

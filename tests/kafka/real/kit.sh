@@ -102,6 +102,12 @@ start_serve() {
 	serve_address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' "$1.err")
 }
 
+# start_serve_unflushed NAME [OPTION...]: serves $topic, although it is not durable and has Kafka's default retention.
+start_serve_unflushed() {
+	printf '[topics]\n%s = %s\n[log]\nvisibility = written\n' "$topic" "$partitions" >"$1.ini"
+	start_serve "$1" -f "$1.ini" --no-old-data --accept-retention --listen 127.0.0.1:0 "${@:2}"
+}
+
 # stop_process PID: expects a clean exit.
 stop_process() {
 	kill "$1"

@@ -61,7 +61,7 @@ an_unfit_topic_is_refused() {
 
 an_oversize_record_stops_the_mirror_until_the_limit_is_raised() {
 	new_topic 1
-	kafka_topic "$topic" 1
+	kafka_topic "$topic" 1 retention.ms=-1
 	start_broker
 	{ seq 1000; printf '%02000000d\n' 0; seq 100000; } | logbroker produce -a forced "$topic"
 	fails run_verb mirror
@@ -75,7 +75,7 @@ an_oversize_record_stops_the_mirror_until_the_limit_is_raised() {
 
 small_records_pass_a_low_size_limit() {
 	new_topic 1
-	kafka_topic "$topic" 1 max.message.bytes=20000
+	kafka_topic "$topic" 1 retention.ms=-1 max.message.bytes=20000
 	start_broker
 	seq 100000 | logbroker produce -a forced "$topic"
 	mirror_all
@@ -141,6 +141,7 @@ start_shared_node log.message.timestamp.before.max.ms=3600000
 check a_missing_topic_is_created_and_gets_binary_records
 check a_created_topic_takes_old_records_and_ack_forced
 check an_unfit_topic_is_refused compact 2 cleanup.policy=compact
+check an_unfit_topic_is_refused retention.ms=604800000 2
 check an_unfit_topic_is_refused partitions 3
 check an_oversize_record_stops_the_mirror_until_the_limit_is_raised
 check small_records_pass_a_low_size_limit

@@ -31,7 +31,7 @@ has_at_most() {
 each_row_reaches_kafka_once_and_in_order() {
 	local round other
 	new_topic 4
-	kafka_topic "$topic" 4 flush.messages=1
+	kafka_topic "$topic" 4 flush.messages=1 retention.ms=-1
 	port=$(free_ports 1)
 	printf '[gateway]\nlisten = 127.0.0.1:%s\n[topics]\n%s = 4\n[log]\nvisibility = durable\n' "$port" "$topic" >broker.ini
 	restart_serve

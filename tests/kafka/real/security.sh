@@ -46,7 +46,7 @@ an_old_librdkafka_is_named_when_scram_fails() {
 	version=$(logbroker-kafka --version | sed 's/.*librdkafka \([0-9.]*\).*/\1/')
 	write_settings "$secret"
 	new_topic 1
-	fails run_verb serve -F kafka.conf -X sasl.mechanism=SCRAM-SHA-512 --listen 127.0.0.1:0 --timeout 5s
+	fails run_verb serve -F kafka.conf -X sasl.mechanism=SCRAM-SHA-512 --no-old-data --listen 127.0.0.1:0 --timeout 5s
 	printf '%s\n' 2.6.1 "$version" | sort -CV || grep -q 'invalid credentials.*before 2.6.1' failure.err
 }
 
@@ -55,6 +55,6 @@ plain_servers=$kafka_servers
 kafka_servers=$secure_servers
 check all_verbs_work_and_log_no_password
 check a_wrong_password_is_reported_but_not_logged mirror -X debug=all
-check a_wrong_password_is_reported_but_not_logged serve --listen 127.0.0.1:0
+check a_wrong_password_is_reported_but_not_logged serve --no-old-data --listen 127.0.0.1:0
 check an_old_librdkafka_is_named_when_scram_fails
 finish

@@ -9,7 +9,7 @@
 serve_new_topic() {
 	new_topic 1
 	kafka_topic "$topic" 1 "$@"
-	start_serve serve --listen 127.0.0.1:0 "$topic"
+	start_serve_unflushed serve
 	export LOGBROKER_ADDR=$serve_address
 }
 

@@ -34,7 +34,7 @@ print_rate() {
 # start_side SIDE [OPTION...]
 start_side() {
 	kafka_topic "$topic-$1" "$partitions" max.message.bytes=9437184
-	start_serve "$1" --listen 127.0.0.1:0 --timeout 120s "${@:2}" "$topic-$1"
+	topic=$topic-$1 start_serve_unflushed "$1" --timeout 120s "${@:2}"
 	address_of[$1]=$serve_address
 	serve_of[$1]=$serve
 }

@@ -57,7 +57,7 @@ mirror_write() {
 
 serve_write() {
 	local topic=$topic-serve
-	start_serve serve --listen 127.0.0.1:0 "$topic"
+	start_serve_unflushed serve
 	logbroker produce -b "$serve_address" "$topic" input
 	peak_mib "$serve" >>"$scratch/serve_write.mib"
 	stop_process "$serve"
@@ -91,7 +91,7 @@ all_sides_move_their_records() {
 	local name run=0 round warm
 	new_topic 1
 	for name in "$topic" "$topic-kcat" "$topic-serve"; do
-		(kafka_prefer_fast_start && kafka_topic "$name" 1 message.timestamp.type=LogAppendTime \
+		(kafka_prefer_fast_start && kafka_topic "$name" 1 message.timestamp.type=LogAppendTime retention.ms=-1 \
 		    max.message.bytes=$((size + 1048576)))
 	done
 	head -c $((records * size * 3 / 4)) /dev/urandom | base64 -w "$size" >input

@@ -91,7 +91,7 @@ the_oldest_time_finds_the_start_after_a_fill() {
 a_marker_has_a_lag_only_if_records_follow() {
 	new_topic 1
 	kafka_topic "$topic" 1
-	start_serve serve --listen 127.0.0.1:0 "$topic"
+	start_serve_unflushed serve
 	export LOGBROKER_ADDR=$serve_address
 	seq 0 2 | run_kcat -P -t "$topic" -p 0 -m 60 -X "transactional.id=$topic" 2>kcat.err
 	await kafka_reaches 0 4
