@@ -179,12 +179,6 @@ is_set(const struct settings_source *sources, int key)
 	return sources != NULL && sources[key].line != 0;
 }
 
-bool
-settings_is_key_set(const struct settings *settings, const struct settings_topic *topic, int key)
-{
-	return is_set(settings->sources, key) || is_set(topic->sources, key);
-}
-
 static int64_t
 choose_buffer(int64_t share, int64_t least)
 {
@@ -441,7 +435,7 @@ const char *
 settings_find_open_topic(const struct settings *settings)
 {
 	for (int32_t i = 0; i < settings->topic_count; i++)
-		if (!settings_is_key_set(settings, &settings->topics[i], KEY_ALLOW_WRITE))
+		if (!is_set(settings->sources, KEY_ALLOW_WRITE) && !is_set(settings->topics[i].sources, KEY_ALLOW_WRITE))
 			return settings->topics[i].name;
 	return NULL;
 }

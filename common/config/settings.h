@@ -142,9 +142,6 @@ bool settings_is_link_or_mount(const struct settings *settings, const char *name
 /* Writes one line for each valid combination of values that is unlikely to be intended. Does not touch the disk. */
 void settings_warn(const struct settings *settings, const char *path, FILE *warnings);
 
-/* True if the file sets this key of defaults.h for the topic, in [log] or in the topic's section. */
-bool settings_is_key_set(const struct settings *settings, const struct settings_topic *topic, int key);
-
 /* Returns the first topic for which the file does not set allow_write, or NULL. */
 const char *settings_find_open_topic(const struct settings *settings);
 
