@@ -252,7 +252,7 @@ the_advice_tells_a_new_log_start_from_a_gap() {
 	copy_log file
 	eval "$1"
 	has_status 6 "${drop[@]}" >apply.err 2>&1
-	sed -n 's/.*the log then starts .* skip it with a warning.*/start/p; s/.*when a reader waits.*/gap/p' apply.err |
+	sed -n 's/.*the log then starts .* the seek that skips it.*/start/p; s/.*when a reader waits.*/gap/p' apply.err |
 	    xargs | diff - <(echo "$3")
 	start_broker
 	logbroker topics -o jsonl t | grep -q "\"start\":$2,"
