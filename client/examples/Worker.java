@@ -33,7 +33,7 @@ import javax.net.ssl.SSLHandshakeException;
 
 public class Worker {
     private static final String USAGE = """
-            usage: java Worker.java follow URL POSITION_FILE
+            usage: java Worker.java follow URL POSITION_FILE [--on-gap earliest]
                    java Worker.java append URL[?key=KEY] <LINES
                    java Worker.java append-record URL[?key=KEY] <BYTES
             URL is like http://localhost:9094/topics/events
@@ -61,9 +61,10 @@ public class Worker {
 
     public static void main(String[] args) throws IOException, InterruptedException {
         try {
-            if (args.length == 3 && args[0].equals("follow")) {
+            boolean skipsRemoved = args.length == 5 && args[3].equals("--on-gap") && args[4].equals("earliest");
+            if ((args.length == 3 || skipsRemoved) && args[0].equals("follow")) {
                 Runtime.getRuntime().addShutdownHook(new Thread(Worker::awaitPage));
-                follow(Topic.parse(args[1]), Path.of(args[2]));
+                follow(Topic.parse(args[1]), Path.of(args[2]), skipsRemoved);
             } else if (args.length == 2 && args[0].equals("append")) {
                 append(Topic.parse(args[1]), System.in.readAllBytes());
             } else if (args.length == 2 && args[0].equals("append-record")) {
@@ -99,10 +100,11 @@ public class Worker {
      * @param topic the topic to read; its URL must have no query
      * @param file keeps the position; if the file does not exist, the follower begins at the log start.
      *     The broker shows the follower's lag under the file's name, so choose one that no other consumer of the topic has
+     * @param skipsRemoved if retention has removed unread records, report that and go on, instead of failing
      * @throws Failure if another follower uses the file, if handle() fails, or at an error that waiting cannot fix
      * @throws IOException if the file cannot be read or written
      */
-    static void follow(Topic topic, Path file) throws Failure, IOException, InterruptedException {
+    static void follow(Topic topic, Path file, boolean skipsRemoved) throws Failure, IOException, InterruptedException {
         if (topic.query != null) {
             throw new Failure("follow takes a URL without a query");
         }
@@ -113,7 +115,7 @@ public class Worker {
             if (lockFile.tryLock() == null) {
                 throw new Failure("another follower uses " + file);
             }
-            followLocked(topic, file, name);
+            followLocked(topic, file, name, skipsRemoved);
         }
     }
 
@@ -129,10 +131,12 @@ public class Worker {
         return file;
     }
 
-    private static void followLocked(Topic topic, Path file, String name) throws Failure, IOException, InterruptedException {
+    private static void followLocked(Topic topic, Path file, String name, boolean skipsRemoved)
+            throws Failure, IOException, InterruptedException {
         String reader = "&reader=" + name;
-        if (Files.notExists(file)) {
-            savePosition(file, header(readPage(topic, file, "limit=0" + reader), "Stream-Next-Offset"));
+        boolean isStarting = Files.notExists(file); // A first start takes the log start, even if retention moves it meanwhile.
+        if (isStarting) {
+            savePosition(file, header(readPage(topic, file, "limit=0&on_gap=earliest" + reader), "Stream-Next-Offset"));
             System.err.println("first start, because " + file.toAbsolutePath() + " had no position; reading from the log start"
                     + adviseOnName(name));
         }
@@ -140,7 +144,10 @@ public class Worker {
         String closed = "";
         String live = ""; // The first request does not wait, so that closed partitions are reported at once.
         while (true) {
-            var page = readPage(topic, file, "limit=" + LIMIT + "&offset=" + URLEncoder.encode(position, UTF_8) + reader + live);
+            // Both values pass a lost range that the topic's skippable_gaps allows.
+            String onGap = skipsRemoved || isStarting ? "earliest" : "skippable";
+            String query = "limit=" + LIMIT + "&offset=" + URLEncoder.encode(position, UTF_8) + "&on_gap=" + onGap;
+            var page = readPage(topic, file, query + reader + live);
             long gatherUntil = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(GATHER_MILLISECONDS);
             reportSkipped(page);
             closed = reportClosed(page, closed);
@@ -156,6 +163,7 @@ public class Worker {
                 PAGE_LOCK.unlock();
             }
             position = next;
+            isStarting = false;
             live = "&live=long-poll";
             if (count > 0 && count < LIMIT && !header(page, "Stream-Up-To-Date").isEmpty()) {
                 TimeUnit.NANOSECONDS.sleep(gatherUntil - System.nanoTime()); // This returns at once if the work took longer.
@@ -240,7 +248,7 @@ public class Worker {
 
     /** Repeats a GET until a whole page with a position arrives. */
     private static HttpResponse<byte[]> readPage(Topic topic, Path file, String query) throws Failure, InterruptedException {
-        HttpRequest request = topic.newRequest("/records?framing=binary&on_gap=earliest&" + query).build();
+        HttpRequest request = topic.newRequest("/records?framing=binary&" + query).build();
         while (true) {
             try {
                 var answer = send(request);
@@ -268,6 +276,11 @@ public class Worker {
             throw new Failure("409 in partition " + header(answer, "Logbroker-Partition")
                     + ": the log has changed; see \"Rewind consumers\" in logbroker-operations(7) for the POSITION in: "
                     + seekCommand(topic, file) + " --at-most POSITION");
+        }
+        if (status == 410) {
+            String loss = explain(answer).split("; add on_gap")[0]; // The rest advises a parameter of the URL.
+            throw new Failure(loss + "; to skip such records always, add --on-gap earliest; to skip only these, run: "
+                    + seekCommand(topic, file) + "/" + header(answer, "Logbroker-Partition") + " --to earliest --apply");
         }
         if (status >= 300 || header(answer, "Stream-Next-Offset").isEmpty()) {
             throw new Failure(explain(answer));

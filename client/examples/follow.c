@@ -3,8 +3,7 @@
  * brings that batch again: at least once, never less. Where positions are kept is the application's decision; here it is
  * a file per partition, replaced as a whole so that it always holds a position: write aside, force, rename, force the
  * directory. Its second line identifies the last record, so that the next run stops if the log was restored or replaced.
- * It also stops if retention has removed unread records. To go on, remove the partition's file: it then reads from the log start.
- * At a skippable gap, it stops and names the next offset. To go on, replace the file's content with that offset.
+ * It also stops if unread records are gone, and says how to skip them. With --on-gap earliest, it reports them and goes on.
  *
  *   cc follow.c $(pkg-config --cflags --libs liblogbroker) -o follow
  *   mkdir positions
@@ -30,7 +29,10 @@ enum { LINGER_MS = 2000 };
 struct follower {
 	struct lb_subscription *subscription;
 	struct lb_fingerprint last;	/* of the batch whose position is saved next; bytes 0: none */
+	const char *directory;
 	int positions_fd;	/* the directory */
+	bool is_first_start;
+	enum lb_gap on_gap;
 	size_t waiting;		/* partitions that could not be read at the last check */
 	int stopped;
 	int failed;
@@ -42,7 +44,7 @@ position_name(char *name, size_t size, const char *topic, int32_t partition, con
 	snprintf(name, size, "%s-%d%s", topic, (int)partition, suffix);
 }
 
-/* The next offset to read; -1: there is no file yet; -2: there is one, and it cannot be read. That is not the same as none! */
+/* Returns the next offset to read, -1 for the log start, or -2 if the file cannot be read. */
 static int64_t
 load(void *context, const char *topic, int32_t partition)
 {
@@ -53,10 +55,13 @@ load(void *context, const char *topic, int32_t partition)
 	int fd, fields;
 
 	position_name(name, sizeof(name), topic, partition, "");
-	fd = openat(follower->positions_fd, name, O_RDONLY | O_CLOEXEC);
+	fd = openat(follower->positions_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+	/* An added partition begins at offset 0, because the log start would hide what retention has removed. */
 	if (fd < 0 && errno == ENOENT)
-		return -1;
-	if (fd < 0 || read(fd, text, sizeof(text) - 1) < 0)
+		return follower->is_first_start ? -1 : 0;
+	if (fd < 0 && errno == ELOOP)
+		fprintf(stderr, "%s is a symbolic link, which a save would replace; link its directory instead\n", name);
+	else if (fd < 0 || read(fd, text, sizeof(text) - 1) < 0)
 		perror(name);
 	if (fd >= 0)
 		close(fd);
@@ -116,6 +121,9 @@ on_batch(void *context, const struct lb_batch *batch)
 	struct follower *follower = context;
 	struct lb_record record = { 0 };
 
+	if (batch->skipped > 0)
+		fprintf(stderr, "%s/%d: skipped %" PRId64 " records that are gone\n", batch->topic, (int)batch->partition,
+		    batch->skipped);
 	while (lb_batch_next(batch, &record)) {
 		printf("%s/%d %" PRId64 ": ", batch->topic, (int)batch->partition, record.offset);
 		fwrite(record.data, 1, record.bytes, stdout);	/* bytes, no string */
@@ -130,12 +138,24 @@ on_batch(void *context, const struct lb_batch *batch)
 }
 
 static void
+advise_on_gap(const struct follower *follower, const struct lb_error *gap)
+{
+	char name[LB_TOPIC_NAME_MAX + 32];
+
+	position_name(name, sizeof(name), gap->topic, gap->partition, "");
+	fprintf(stderr, "to skip such records always, add --on-gap earliest; to skip only these, replace the content of %s/%s "
+	    "with %" PRId64 "\n", follower->directory, name, gap->offset + gap->skipped);
+}
+
+static void
 on_stopped(void *context, const struct lb_error *error)
 {
 	struct follower *follower = context;
 
 	if (error != NULL)
 		fprintf(stderr, "%s\n", error->text);
+	if (error != NULL && error->code == LB_GAP)
+		advise_on_gap(follower, error);
 	follower->stopped = 1;
 	follower->failed = error != NULL;
 }
@@ -156,9 +176,13 @@ static int
 follow(struct follower *follower, const char *address, const char *topic, enum lb_stop stop)
 {
 	struct lb_subscription_options options = lb_subscription_defaults();
+	char name[LB_TOPIC_NAME_MAX + 32];
 	struct lb_error error;
 
+	position_name(name, sizeof(name), topic, 0, "");
+	follower->is_first_start = faccessat(follower->positions_fd, name, F_OK, 0) != 0;
 	options.stop = stop;
+	options.on_gap = follower->on_gap;
 	options.give_up_ms = 10000;	/* time for a broker to start again; without it a wrong address is waited for for ever */
 	options.checkpoints = (struct lb_checkpoints){ .load = load, .save = save, .context = follower };
 	options.handler = on_batch;
@@ -170,6 +194,7 @@ follow(struct follower *follower, const char *address, const char *topic, enum l
 		lb_subscription_free(follower->subscription);
 		return 1;
 	}
+	lb_subscription_deliver_skips(follower->subscription);
 	while (!follower->stopped) {
 		report_waiting(follower, follower->subscription);
 		lb_source_poll(lb_subscription_source(follower->subscription), 60000);
@@ -187,17 +212,22 @@ exit_by_signal(int number)
 int
 main(int argc, char **argv)
 {
-	struct follower follower = { 0 };
+	struct follower follower = { .on_gap = LB_GAP_FAIL };
 	int failed;
 
+	if (argc > 2 && strcmp(argv[argc - 2], "--on-gap") == 0 && strcmp(argv[argc - 1], "earliest") == 0) {
+		follower.on_gap = LB_GAP_EARLIEST;
+		argc -= 2;
+	}
 	if (argc < 4 || argc > 5 || (argc == 5 && strcmp(argv[4], "end") != 0)) {
-		fprintf(stderr, "usage: follow ADDRESS TOPIC DIRECTORY [end]\n");
+		fprintf(stderr, "usage: follow ADDRESS TOPIC DIRECTORY [end] [--on-gap earliest]\n");
 		return 2;
 	}
 	if (getpid() == 1) {	/* the first process of a container gets only the signals that it handles */
 		signal(SIGINT, exit_by_signal);
 		signal(SIGTERM, exit_by_signal);
 	}
+	follower.directory = argv[3];
 	follower.positions_fd = open(argv[3], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (follower.positions_fd < 0) {
 		perror(argv[3]);

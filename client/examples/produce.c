@@ -8,7 +8,6 @@
  *   ./produce 127.0.0.1:9092 orders <orders.txt
  *
  * It stops when a record fails, and drops the lines that it has read ahead. Exit code 1: not all of it was acknowledged.
- * Give it long lines from a file or a pipe, because a terminal cuts them at 4095 bytes.
  * Blank lines are passed over: there are no empty records.
  */
 #include <errno.h>
@@ -21,7 +20,7 @@
 
 #include <logbroker.h>
 
-enum { LINE_MAX_BYTES = 1024 * 1024 };
+enum { LINE_MAX_BYTES = 1024 * 1024, TERMINAL_LINE_BYTES = 4095 };
 
 struct sending {
 	struct lb_producer *producer;
@@ -63,6 +62,11 @@ send_line(struct sending *sending, const char *line, size_t bytes)
 	sending->line++;
 	if (bytes == 0)
 		return;
+	if (bytes == TERMINAL_LINE_BYTES && isatty(STDIN_FILENO)) {
+		fprintf(stderr, "line %lld: the terminal may have cut it; use a file or a pipe\n", (long long)sending->line);
+		sending->failures++;
+		return;
+	}
 	/* Read ahead only what the link carries in a few seconds. */
 	while (lb_producer_is_ahead(sending->producer) && !has_failed(sending))
 		lb_source_poll(lb_producer_source(sending->producer), 1000);

@@ -2,13 +2,14 @@
  * Copies a topic into another one, in libevent's loop: a subscription and a producer share it with whatever else the program does
  * (here: SIGINT and SIGTERM). Records keep their order within a partition. When the producer has too much on its way, the
  * subscription pauses. It ends when everything that was there at its start has been acknowledged, with 0. Interrupted, it ends
- * with 1 when what it has read has been acknowledged.
+ * with 1 when what it has read has been acknowledged. It fails if unread records are gone; --on-gap earliest skips them.
  *
  *   cc relay.c $(pkg-config --cflags --libs liblogbroker-event) -o relay
  *   ./relay 127.0.0.1:9092 orders copies
  */
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <event2/event.h>
 
@@ -21,6 +22,7 @@ struct relay {
 	struct lb_subscription *from;
 	struct lb_producer *producer;
 	struct lb_topic *to;
+	enum lb_gap on_gap;
 	size_t on_their_way;		/* records sent and not acknowledged */
 	bool all_read;
 	int failed;
@@ -67,6 +69,9 @@ on_batch(void *context, const struct lb_batch *batch)
 	struct lb_error error;
 	bool full;
 
+	if (batch->skipped > 0)
+		fprintf(stderr, "%s/%d: skipped %lld records that are gone\n", batch->topic, (int)batch->partition,
+		    (long long)batch->skipped);
 	while (code == LB_OK && lb_batch_next(batch, &record)) {
 		code = lb_topic_send_to(relay->to, partition, record.data, record.bytes, on_receipt, relay, &error);
 		if (code == LB_OK)
@@ -92,6 +97,8 @@ on_stopped(void *context, const struct lb_error *error)
 
 	if (error != NULL) {
 		fail(relay, error->text);
+		if (error->code == LB_GAP)
+			fprintf(stderr, "to skip such records, add --on-gap earliest; each run copies from the log start\n");
 		return;
 	}
 	relay->all_read = true;
@@ -114,6 +121,7 @@ begin(struct relay *relay, char **argv)
 	struct lb_error error;
 
 	options.stop = LB_STOP_AT_WATERMARK;
+	options.on_gap = relay->on_gap;
 	options.give_up_ms = 30000;	/* as long as the producer waits for the broker */
 	options.handler = on_batch;
 	options.stopped = on_stopped;
@@ -124,6 +132,7 @@ begin(struct relay *relay, char **argv)
 		fail(relay, error.text);
 		return -1;
 	}
+	lb_subscription_deliver_skips(relay->from);
 	lb_producer_limit_silence(relay->producer);	/* a slow link is no failure */
 	if (lb_event_attach(lb_subscription_source(relay->from), relay->base) != 0 ||
 	    lb_event_attach(lb_producer_source(relay->producer), relay->base) != 0) {
@@ -149,10 +158,14 @@ finish(struct relay *relay)
 int
 main(int argc, char **argv)
 {
-	struct relay relay = { 0 };
+	struct relay relay = { .on_gap = LB_GAP_FAIL };
 
+	if (argc > 2 && strcmp(argv[argc - 2], "--on-gap") == 0 && strcmp(argv[argc - 1], "earliest") == 0) {
+		relay.on_gap = LB_GAP_EARLIEST;
+		argc -= 2;
+	}
 	if (argc != 4) {
-		fprintf(stderr, "usage: relay ADDRESS FROM-TOPIC TO-TOPIC\n");
+		fprintf(stderr, "usage: relay ADDRESS FROM-TOPIC TO-TOPIC [--on-gap earliest]\n");
 		return 2;
 	}
 	relay.base = event_base_new();

@@ -13,9 +13,10 @@ from pathlib import Path
 from socketserver import TCPServer
 
 from case import Case, Failure, require, run, wait_for
+from losses import AddedPartition, OldPartitions
 from manual import File, Session
 from roles import Fixed, Follower, Role, after_marks
-from table import ENDS, REPORTS, SURVIVES, Expected, Row, expect
+from table import ENDS, SURVIVES, Expected, Row, expect
 from verdict import Observed
 
 URL = "http://localhost:9094/topics/events"
@@ -363,6 +364,12 @@ def a_running_worker_locks_its_file(case: Case) -> None:
         raise Failure(f"seek must exit with 9: {seek}")
 
 
+def run_advised_seek(messages: str) -> int:
+    [(command, partition)] = re.findall(r"run: (logbroker seek .* events/(\d+) .*)", messages)
+    run("bash", "-c", command)
+    return int(partition)
+
+
 def make_row(name: str, role: Role, results: dict[str, Expected], command: str, edits: dict[str, str], timeout: int = 25) -> Row:
     return Row(f"java-{name}", File("client/examples/Worker.java"), role, results, file="Worker.java", command=command,
                edits={"DEADLINE_SECONDS = 60": f"DEADLINE_SECONDS = {timeout}"} | edits, timeout=timeout, needs=("javac", "curl"),
@@ -381,7 +388,7 @@ def make_drill(name: str, edits: dict[str, str], *checks: Callable[[Case], None]
 ROWS = [
     make_row("follow", Follower(),
              expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES,
-                    retention=REPORTS.saying(r"skipped \d+ records"), restore=ENDS.saying("409 in partition .*--at-most")),
+                    retention=ENDS.saying("events/3 --to earliest --apply"), restore=ENDS.saying("409 in partition .*--at-most")),
              FOLLOW, {}),
     # The GET leaves an open connection. If a client repeats a POST by itself, it does so on a reused connection.
     make_row("append", Append(makes=lambda count: [b"%d" % (n + 1) for n in range(count)]),
@@ -389,6 +396,8 @@ ROWS = [
                     slow=SURVIVES, lost=UNKNOWN, full=SURVIVES | NOT_STORED),
              f"seq $RECORDS | {JAVA} Worker append {URL}",
              {"append(Topic.parse(": 'readPage(Topic.parse(args[1]), null, "limit=0"); append(Topic.parse('}),
+    make_row("losses", OldPartitions(run_advised_seek, endless=True), expect(drill=SURVIVES), f"{FOLLOW} $FLAGS", {}),
+    make_row("added", AddedPartition(run_advised_seek, endless=True), expect(drill=SURVIVES), f"{FOLLOW} $FLAGS", {}),
     make_row("bodies", BrokenBodies(), expect(drill=SURVIVES), FOLLOW, {}, timeout=5),
     make_drill("statuses", {"sleep(1000)": "sleep(1)", "RETRY_SECONDS = 5": "RETRY_SECONDS = 1"},
                only_temporary_statuses_are_retried, a_login_is_sent_as_basic_authentication, the_retries_of_an_append_end),
