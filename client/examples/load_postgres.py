@@ -7,6 +7,8 @@ See logbroker-postgres(7).
 from __future__ import annotations
 
 import argparse
+import re
+import shlex
 import signal
 import sys
 import time
@@ -46,6 +48,16 @@ CREATE TABLE IF NOT EXISTS {position} (
     position text
 );
 """
+
+OTHER_SCHEMA = "SELECT relnamespace::regnamespace::text FROM pg_class WHERE relname = %s AND NOT pg_table_is_visible(oid)"
+UNLOGGED = "SELECT oid::regclass::text FROM pg_class WHERE oid = ANY (%s::regclass[]) AND relpersistence = 'u'"
+
+# The UPDATE changes nothing if the position has moved meanwhile.
+SKIP_ADVICE = """{loss}; to skip such records always, add --on-gap earliest; to skip only these, run:
+file=$(mktemp) && echo {position} >"$file" &&
+logbroker seek --checkpoint "$file" {topic}/{partition} --to earliest --apply && psql {database} <<END
+UPDATE {table} SET position = '$(cat "$file")' WHERE topic = '{topic}' AND position = '{position}';
+END"""
 
 # Returns why a record is refused, or NULL. It uses no table, so a wrong schema cannot refuse a record.
 # It runs only after COPY has failed, so it must refuse exactly what the table does.
@@ -96,6 +108,7 @@ class Tables:
 
     def __init__(self, db: psycopg.Connection[TupleRow], table: str, topic: str) -> None:
         self.db = db
+        self.table = table
         self.topic = topic
         *schema, name = table.split(".")
         self.names = {
@@ -114,7 +127,9 @@ class Tables:
         """Create the tables at the first start. Ask first, because even IF NOT EXISTS needs the right to create tables."""
         name = self.names["position"].as_string(self.db)
         if self.execute("SELECT to_regclass(%s)", name).fetchone() == (None,):
+            self.refuse_other_schema()
             self.execute(SCHEMA)
+        self.refuse_unlogged()
         with self.db.transaction():
             self.check([])  # A missing privilege or a mistake in CHECK shows now, and not at the first bad record.
             self.execute("INSERT INTO {position} (topic) VALUES (%s) ON CONFLICT (topic) DO NOTHING", self.topic)
@@ -122,6 +137,21 @@ class Tables:
             if self.has_rows() and self.read_position() is None:
                 problem = f"the tables have rows, but {name} has no position for the topic {self.topic}"
                 sys.exit(f"{problem}; check the URL, use another table, or restore that position")
+
+    def refuse_other_schema(self) -> None:
+        """New tables would load the topic again, if the old ones are only outside the search path."""
+        for (schema,) in self.execute(OTHER_SCHEMA, self.table + "_position"):
+            sys.exit(f"{schema}.{self.table}_position is outside the search path; name the table as SCHEMA.{self.table}")
+
+    def refuse_unlogged(self) -> None:
+        for (table,) in self.execute(UNLOGGED, [name.as_string(self.db) for name in self.names.values()]):
+            sys.exit(f"a crash of PostgreSQL would empty the unlogged table {table}; run: ALTER TABLE {table} SET LOGGED")
+
+    def advise_skip(self, loss: str, partition: str, position: str) -> str:
+        """Return the commands that move one partition of the stored position to its log start."""
+        table = self.names["position"].as_string(self.db)
+        names = {"topic": self.topic, "table": table, "database": shlex.quote(self.db.info.dbname)}
+        return SKIP_ADVICE.format(loss=loss, partition=partition, position=position, **names)
 
     def has_rows(self) -> bool:
         return self.execute("SELECT 1 FROM {records} UNION ALL SELECT 1 FROM {refused} LIMIT 1").fetchone() is not None
@@ -192,11 +222,12 @@ def is_small(batch: logbroker.Batch) -> bool:
 class Loader:
     """Follows the topic. It waits for records only between transactions."""
 
-    def __init__(self, topic: logbroker.Topic, tables: Tables, until: str | None, name: str) -> None:
+    def __init__(self, topic: logbroker.Topic, tables: Tables, until: str | None, name: str, on_gap: logbroker.OnGap) -> None:
         self.topic = topic
         self.tables = tables
         self.until = until
         self.name = name
+        self.on_gap: logbroker.OnGap = on_gap
         self.follower: logbroker.Follower | None = None
         self.is_stopped = False
 
@@ -216,16 +247,23 @@ class Loader:
     def follow(self) -> bool:
         """Load from the stored position. Return False if another copy moves it."""
         position = self.tables.read_position()
-        self.follower = self.topic.follow(position=position, limit=BATCH_RECORDS, until=self.until, name=self.name)
+        self.follower = self.topic.follow(
+            position=position, limit=BATCH_RECORDS, until=self.until, name=self.name, on_gap=self.on_gap
+        )
         if self.is_stopped:
             return True
-        # The follower warns of records that retention has removed or that a skippable gap has lost, and goes on.
-        for batch in self.follower:
-            if not self.tables.store(batch, position):
-                return False
-            position = batch.position
-            if self.until is None and is_small(batch):
-                time.sleep(GATHER_SECONDS)
+        try:
+            for batch in self.follower:
+                if not self.tables.store(batch, position):
+                    return False
+                position = batch.position
+                if self.until is None and is_small(batch):
+                    time.sleep(GATHER_SECONDS)
+        except logbroker.Refused as error:
+            loss = re.match(r".*: 410 .* in partition ([0-9]+)", str(error))
+            if loss is None or position is None:
+                raise
+            sys.exit(self.tables.advise_skip(loss[0], loss[1], position))
         return True
 
 
@@ -236,6 +274,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("table", help="TABLE or SCHEMA.TABLE; the first start creates TABLE, TABLE_refused and TABLE_position")
     parser.add_argument("--until", metavar="TIME", help='exit after the records up to this time, such as "now"')
     parser.add_argument("--name", help="the name under which the broker shows the lag; by default DATABASE.TABLE")
+    parser.add_argument("--on-gap", choices=["fail", "earliest"], default="fail", help="earliest skips what retention has removed")
     arguments = parser.parse_args()
     try:
         conninfo.conninfo_to_dict(arguments.database)
@@ -255,7 +294,8 @@ def main() -> None:
             sys.exit("the database would refuse good JSON; create one in UTF-8, with createdb -E UTF8 -T template0")
         tables = Tables(db, arguments.table, topic=arguments.url.rstrip("/").rpartition("/")[2])
         tables.prepare()
-        loader = Loader(topic, tables, arguments.until, arguments.name or f"{db.info.dbname}.{arguments.table}")
+        name = arguments.name or f"{db.info.dbname}.{arguments.table}"
+        loader = Loader(topic, tables, arguments.until, name, arguments.on_gap)
         signal.signal(signal.SIGTERM, loader.stop)
         signal.signal(signal.SIGINT, loader.stop)
         loader.run()

@@ -31,6 +31,7 @@ BATCH_BYTES = 1_000_000  # of keys and data
 IDLE_SECONDS = 0.05  # The pause after a round that has moved nothing. LISTEN would not work through a pooler.
 GATHER_SECONDS = 0.2  # The pause after a round of a few rows, so that the next commits and flushes have more rows.
 OUTAGE_SECONDS = 1
+CHECK_SECONDS = 60  # The time between two checks of the table, which a migration can change.
 TIMEOUT_SECONDS = 5  # for one request to the broker; a slow link needs more
 
 # These statements are one transaction. Its lock lets two copies start together.
@@ -51,13 +52,25 @@ CREATE TABLE IF NOT EXISTS {ends} (
 );
 """
 
+# Finds a table of that name which the name alone does not reach.
+OTHER_SCHEMA = """
+SELECT min(relnamespace::regnamespace::text) FROM pg_class
+WHERE relname = %(name)s AND relkind IN ('r', 'p') AND relpersistence <> 't' AND NOT pg_table_is_visible(oid)
+"""
+
+# The relay sees every row if a permissive policy shows them all to its role, and no restrictive policy hides one.
 INSPECT = """
+WITH policies AS (
+    SELECT polpermissive AS is_permissive, coalesce(pg_get_expr(polqual, polrelid) = 'true', NOT polpermissive) AS shows_all
+    FROM pg_policy WHERE polrelid = %(name)s::regclass AND polcmd IN ('*', 'r')
+        AND EXISTS (SELECT FROM unnest(polroles) AS role WHERE role = 0 OR pg_has_role(role, 'USAGE'))
+)
 SELECT
-    relnamespace::regnamespace::text,
-    (SELECT min(relnamespace::regnamespace::text) FROM pg_class
-        WHERE relname = used.relname AND oid <> used.oid AND relkind IN ('r', 'p') AND relpersistence <> 't'),
     relpersistence = 'u',
-    EXISTS (SELECT FROM pg_attribute WHERE attrelid = used.oid AND attname = 'time' AND atttypid = 'timestamp'::regtype)
+    EXISTS (SELECT FROM pg_attribute WHERE attrelid = used.oid AND attname = 'time' AND atttypid = 'timestamp'::regtype),
+    row_security_active(oid) AND (
+        NOT EXISTS (SELECT FROM policies WHERE is_permissive AND shows_all)
+        OR EXISTS (SELECT FROM policies WHERE NOT is_permissive AND NOT shows_all))
 FROM pg_class AS used WHERE oid = %(name)s::regclass
 """
 
@@ -162,6 +175,12 @@ class Outbox:
         cursor.nextset()
         return cursor
 
+    def check_name(self) -> None:
+        """Refuse an ambiguous name, because the relay could watch an empty table while the application fills the other."""
+        [(schema,)] = self.execute(OTHER_SCHEMA, name=self.table)
+        if schema:
+            raise ValueError(f"{schema}.{self.table} exists, but the name {self.table} does not reach it; give SCHEMA.{self.table}")
+
     def create_tables(self) -> None:
         """Ask first, because even IF NOT EXISTS needs the right to create tables."""
         name = self.names["ends"].as_string(self.db)
@@ -169,15 +188,16 @@ class Outbox:
             self.db.execute(self.compose(SCHEMA))
             report(f"first start with the tables {self.table} and {self.table}_ends")
 
-    def warn_about_table(self) -> None:
-        """Report likely mistakes. Each can also be intended, such as an outbox in the schema of each tenant."""
-        [(schema, other_schema, is_unlogged, lacks_zone)] = self.execute(INSPECT, name=self.names["outbox"].as_string(self.db))
-        if other_schema and "." not in self.table:
-            report(f"warning: using {schema}.{self.table}, but {other_schema}.{self.table} also exists; name one as SCHEMA.TABLE")
+    def check_table(self) -> None:
+        """Refuse an outbox that would lose rows, hide them, or give them wrong times."""
+        [(is_unlogged, lacks_zone, may_hide_rows)] = self.execute(INSPECT, name=self.names["outbox"].as_string(self.db))
         if is_unlogged:
-            report(f"warning: {self.table} is unlogged, so a crash of PostgreSQL loses its rows; use ALTER TABLE with SET LOGGED")
+            raise ValueError(f"{self.table} is unlogged, so a crash of PostgreSQL loses its rows; use ALTER TABLE with SET LOGGED")
         if lacks_zone:
-            report(f"warning: {self.table}.time has no time zone, so the records' times can be hours off; use timestamptz")
+            raise ValueError(f"{self.table}.time has no time zone, so the records' times can be hours off; use timestamptz")
+        if may_hide_rows:
+            advice = "give its role a policy with USING (true), and no restrictive one"
+            raise ValueError(f"row security can hide rows of {self.table} from the relay; {advice}")
 
     def has_ends(self) -> bool:
         return self.execute("SELECT FROM {ends} LIMIT 1").rowcount > 0
@@ -239,8 +259,13 @@ class Relay:
     def run(self) -> None:
         while not self.is_stopped:
             try:
+                self.outbox.check_table()
+                checked_at = time.monotonic()
                 self.check_log()
                 while not self.is_stopped:
+                    if time.monotonic() - checked_at > CHECK_SECONDS:
+                        self.outbox.check_table()
+                        checked_at = time.monotonic()
                     if not self.run_round():
                         time.sleep(IDLE_SECONDS)
             except (logbroker.Unavailable, logbroker.OutcomeUnknown) as error:
@@ -345,8 +370,8 @@ def main() -> None:
     # A pooler can give each transaction another session, so prepare no statement.
     with psycopg.connect(arguments.database, autocommit=True, prepare_threshold=None, client_encoding="UTF8") as db:
         outbox = Outbox(db, arguments.table, topic=arguments.url.rstrip("/").rpartition("/")[2])
+        outbox.check_name()
         outbox.create_tables()
-        outbox.warn_about_table()
         relay = Relay(topic, outbox)
         signal.signal(signal.SIGTERM, relay.stop)
         signal.signal(signal.SIGINT, relay.stop)

@@ -424,17 +424,48 @@ an_id_of_type_text_repeats_nothing() {
 	log_has 1
 }
 
-a_start_warns_about_likely_mistakes_and_sends() {
-	create_lax_outbox uuid
-	sql 'ALTER TABLE outbox SET UNLOGGED; CREATE SCHEMA app; CREATE TABLE app.outbox ()'
-	insert 1 3
+# a_mistake_stops_the_relay_before_it_sends MISTAKE MESSAGE REPAIR
+a_mistake_stops_the_relay_before_it_sends() {
 	relay_all
-	sql 'ALTER TABLE outbox SET LOGGED, ALTER time TYPE timestamp'
-	insert 4 6
-	table=public.outbox relay_all
-	sed -n 's/, so .*//; s/; .*//; s/^relay_postgres: warning: //p' relay.err | diff - <(printf '%s\n' \
-	    'using public.outbox, but app.outbox also exists' 'outbox is unlogged' 'public.outbox.time has no time zone')
-	log_has {1..6}
+	insert 1 3
+	sql "$1"
+	start_relay
+	relay_fails_with "$2"
+	log_has_count 0
+	sql "$3"
+	relay_all
+	log_has 1 2 3
+}
+
+an_outbox_outside_the_search_path_is_not_created_again() {
+	sql 'CREATE SCHEMA app'
+	table=app.outbox start_relay
+	PGOPTIONS=-csearch_path=app await_empty_outbox
+	stop_relay
+	start_relay
+	relay_fails_with 'app.outbox exists.* give SCHEMA.outbox'
+	gives '' "SELECT to_regclass('outbox')"
+}
+
+# The copy checks the table before each round, and each mistake comes while it runs.
+a_policy_that_can_hide_rows_stops_the_relay() {
+	local mistake n=0
+	sed 's/^CHECK_SECONDS = 60/CHECK_SECONDS = 0/' "$relay_program" >checking.py
+	relay_all
+	sql 'CREATE ROLE guarded LOGIN; GRANT ALL ON outbox, outbox_ends TO guarded; ALTER TABLE outbox ENABLE ROW LEVEL SECURITY;
+	    CREATE POLICY others ON outbox AS RESTRICTIVE TO test USING (false)'
+	for mistake in 'DROP POLICY own ON outbox' "ALTER POLICY own ON outbox USING (key = '1')" \
+	    'ALTER POLICY own ON outbox TO test' 'ALTER POLICY others ON outbox TO PUBLIC'; do
+		sql 'DROP POLICY IF EXISTS own ON outbox; CREATE POLICY own ON outbox TO guarded USING (true)' 2>/dev/null
+		: >relay.err
+		database=user=guarded relay_program=checking.py start_relay
+		n=$((n + 1))
+		insert $n $n
+		await_empty_outbox
+		sql "$mistake"
+		relay_fails_with 'row security can hide rows of outbox'
+	done
+	log_has {1..4}
 }
 
 # only_a_single_row_is_too_large BYTES
@@ -706,7 +737,14 @@ check with_servers rows_without_bytes_keep_their_order
 check with_servers rows_without_bytes_are_measured
 check with_servers json_keeps_its_text_and_null_becomes_json
 check with_servers an_id_of_type_text_repeats_nothing
-check with_servers a_start_warns_about_likely_mistakes_and_sends
+check with_servers a_mistake_stops_the_relay_before_it_sends 'ALTER TABLE outbox SET UNLOGGED' 'outbox is unlogged' \
+    'ALTER TABLE outbox SET LOGGED'
+check with_servers a_mistake_stops_the_relay_before_it_sends 'ALTER TABLE outbox ALTER time TYPE timestamp' 'has no time zone' \
+    'ALTER TABLE outbox ALTER time TYPE timestamptz'
+check with_servers a_mistake_stops_the_relay_before_it_sends 'CREATE SCHEMA app; CREATE TABLE app.outbox ()' 'app.outbox exists' \
+    'DROP TABLE app.outbox'
+check with_servers an_outbox_outside_the_search_path_is_not_created_again
+check with_servers a_policy_that_can_hide_rows_stops_the_relay
 broker_keys='max_frame_bytes = 64KiB' check with_servers only_a_single_row_is_too_large 70000
 check with_servers only_a_single_row_is_too_large 20000000
 check with_servers a_row_that_cannot_be_deleted_is_not_sent_again

@@ -59,6 +59,83 @@ the_loader_gets_the_survivors_of_a_repair() {
 	    awk -F '["-]' -v OFS='|' '{ print $2, $3 + 0, $0, "good" }' | cmp - <(list_rows)
 }
 
+# remove_unread PARTITION: the records 1 to 3 are removed, and the partition's number stays.
+remove_unread() {
+	seq 3 | logbroker produce "orders/$1"
+	logbroker trim "orders/$1" --all --apply >trimmed
+	echo "\"$1\"" | logbroker produce "orders/$1"
+}
+
+has_loaded() {
+	gives "$*" "SELECT string_agg(data #>> '{}', ' ' ORDER BY data) FROM orders"
+}
+
+# fail_and_skip [OPTION...]: runs the commands that the failing loader prints, and adds their partition to $skipped.
+fail_and_skip() {
+	: >loader.err
+	start_loader "$@"
+	await test ! -e "/proc/$loader"
+	loader_fails_with 'the log starts at 3 in partition .*add --on-gap earliest'
+	sed 1d loader.err | TMPDIR=$PWD bash -e 2>seek.err | grep -x 'UPDATE 1'
+	skipped+=$(grep -oP 'orders/\K[0-9]+(?= --to earliest)' loader.err)
+}
+
+# a_loss_stops_the_loader_until_the_step_for_its_partition [OPTION...]
+a_loss_stops_the_loader_until_the_step_for_its_partition() {
+	local skipped=
+	remove_unread 0
+	load_all
+	remove_unread 1
+	remove_unread 3
+	fail_and_skip "$@"
+	fail_and_skip "$@"
+	[[ $skipped == 13 || $skipped == 31 ]]
+	load_all
+	has_loaded 0 1 3
+}
+
+a_loss_in_an_added_partition_needs_the_step_or_the_option() {
+	local skipped=
+	remove_unread 0
+	load_all
+	stop_broker
+	more_topics='orders = 6' start_gateway
+	remove_unread 4
+	fail_and_skip --until now
+	[ "$skipped" = 4 ]
+	remove_unread 5
+	start_loader --until now --on-gap earliest
+	wait "$loader"
+	grep -q 'skipped 3 records' loader.err
+	has_loaded 0 4 5
+}
+
+tables_outside_the_search_path_are_not_created_again() {
+	produce 1 5
+	sql 'CREATE SCHEMA app'
+	table=app.orders load_all
+	start_loader --until now
+	loader_fails_with 'app.orders_position is outside the search path'
+	gives '' "SELECT to_regclass('orders')"
+	table=public.orders load_all
+	load_all
+	tables_equal_the_log
+}
+
+an_unlogged_table_is_refused() {
+	local name
+	load_all
+	produce 1 5
+	for name in orders{,_refused,_position}; do
+		sql "ALTER TABLE $name SET UNLOGGED"
+		start_loader --until now
+		loader_fails_with "unlogged table $name;"
+		sql "$(sed -n '$s/.*run: //p' loader.err)"
+	done
+	load_all
+	tables_equal_the_log
+}
+
 each_loader_has_its_own_name() {
 	local long=orders_of_all_our_customers_in_the_year_ database_name
 	database_name=$(sql 'SELECT current_database()')
@@ -527,6 +604,11 @@ check with_servers the_manual_loads_a_topic_and_shows_the_lag
 check with_servers the_database_outlives_a_restore_of_the_broker
 check with_servers the_loader_gets_the_survivors_of_a_repair
 check with_servers the_loader_gets_the_survivors_of_a_repair --until now
+check with_servers a_loss_stops_the_loader_until_the_step_for_its_partition
+check with_servers a_loss_stops_the_loader_until_the_step_for_its_partition --until now
+check with_servers a_loss_in_an_added_partition_needs_the_step_or_the_option
+check with_servers tables_outside_the_search_path_are_not_created_again
+check with_servers an_unlogged_table_is_refused
 check with_servers a_trickle_shares_commits
 check with_servers two_first_starts_may_overlap
 check with_servers two_first_starts_may_overlap start_pooler
