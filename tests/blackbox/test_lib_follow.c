@@ -107,6 +107,51 @@ START_TEST(C01_plain_records)
 }
 END_TEST
 
+START_TEST(latest_is_the_end_during_open)
+{
+	struct subscribing by;
+	int fd;
+
+	start(&(struct broker_config){ .workers = 2, .topics = "t = 2\n" });
+	fd = dial();
+	produce(fd, 1, 0, 5, 32);
+	subscribing_init(&by, _i % 2);
+	by.options.start = LB_START_LATEST;
+	subscribing_open(&by, address, "t");
+	if (_i == 2)	/* an end time needs a FIND before the start */
+		ck_assert_int_eq(lb_subscription_set_times(by.subscription, -1, INT64_MAX, NULL), LB_OK);
+	produce(fd, 1, 5, 3, 32);
+	subscribing_until(&by, 3);
+	ck_assert_int_eq(by.first[1], 5);
+	subscribing_close(&by);
+	session_close(fd);
+}
+END_TEST
+
+START_TEST(latest_includes_the_records_after_an_open_in_an_outage)
+{
+	struct subscribing by;
+	int fd;
+
+	start(&(struct broker_config){ .workers = 2, .topics = "t = 2\n" });
+	fd = dial();
+	produce(fd, 1, 0, 5, 32);
+	close(fd);
+	broker_stop(&broker);
+	usleep(1600 * 1000);	/* a start by time may include the last second and a half */
+	subscribing_init(&by, false);
+	by.options.start = LB_START_LATEST;
+	subscribing_open(&by, address, "t");
+	broker_restart(&broker, NULL);
+	fd = dial();
+	produce(fd, 1, 5, 3, 32);
+	subscribing_until(&by, 3);
+	ck_assert_int_eq(by.first[1], 5);
+	subscribing_close(&by);
+	session_close(fd);
+}
+END_TEST
+
 /* ---- in a loop -------------------------------------------------------------------------------------------------- */
 
 struct looped {
@@ -671,6 +716,8 @@ main(void)
 
 	tcase_add_loop_test(tc, C01_subscribe_by_name_from_earliest, 0, 2);
 	tcase_add_loop_test(tc, C01_plain_records, 0, 2);
+	tcase_add_loop_test(tc, latest_is_the_end_during_open, 0, 3);
+	tcase_add_test(tc, latest_includes_the_records_after_an_open_in_an_outage);
 	tcase_add_test(tc, C01_in_libevents_loop);
 	tcase_add_test(tc, C02_earliest_behind_retention);
 	tcase_add_loop_test(tc, bug_J3_behind_the_log_start, 0, 2);

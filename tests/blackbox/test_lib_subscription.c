@@ -1150,6 +1150,18 @@ START_TEST(C04_the_start_of_a_partition_that_is_added_is_kept)
 }
 END_TEST
 
+START_TEST(a_checkpoint_may_move_between_open_and_the_first_turn)
+{
+	begin_places(1, _i);
+	run_places(_i, LB_START_LATEST, 0);
+	append(0, 5, 30);
+	places[0] = 23;
+	subscribing_until(&by, 2);
+	ck_assert_int_eq(by.first[0], 23);
+	end();
+}
+END_TEST
+
 START_TEST(C04_a_start_that_cannot_be_kept)
 {
 	begin_places(2, _i);
@@ -1425,6 +1437,7 @@ main(void)
 	tcase_add_loop_test(tc, C04_J3_the_earliest_start_is_kept, 0, 2);
 	tcase_add_loop_test(tc, C04_J3_a_start_is_kept_ahead_of_its_gap, 0, 2);
 	tcase_add_loop_test(tc, C04_the_start_of_a_partition_that_is_added_is_kept, 0, 2);
+	tcase_add_loop_test(tc, a_checkpoint_may_move_between_open_and_the_first_turn, 0, 2);
 	tcase_add_loop_test(tc, C04_a_start_that_cannot_be_kept, 0, 2);
 	tcase_add_loop_test(tc, C04_a_seek_while_the_start_is_kept, 0, 2);
 	tcase_add_loop_test(tc, C01_endless_partitions_starve_nobody, 0, 2);

@@ -13,6 +13,7 @@
 enum { METADATA_TOPIC_BYTES = 320, METADATA_PARTITION_BYTES = 48 };	/* upper bounds */
 /* The readers share METADATA. The pause between two requests grows with their number, and so with the size of an answer. */
 enum { READERS_PER_PAUSE = 16, PAUSE_NS = 4 * CLOCK_NS_PER_MS, PAUSES_MAX = 500 };
+enum { AWAIT_ENDS_MS = 1000 };
 
 static bool
 grow_readers(struct lb_subscription *subscription)
@@ -168,6 +169,9 @@ place(struct lb_subscription *subscription, const struct lb_metadata *metadata, 
 		kept_offset = load(subscription, reader);
 		if (lb_source_gone(&subscription->source))
 			return;
+		/* Another process may have moved the checkpoint since that METADATA. The reader then asks again. */
+		if (subscription->has_early_ends && kept_offset > topic->partitions[reader->cursor.partition].high_watermark)
+			continue;
 		place_reader(subscription, reader, &topic->partitions[reader->cursor.partition], kept_offset);
 		if (kept_offset < -1)
 			fail_loading(reader);
@@ -227,6 +231,42 @@ add_readers(struct lb_subscription *subscription, const struct lb_topic_metadata
 	return true;
 }
 
+void
+lb_placing_await_ends(struct lb_subscription *subscription)
+{
+	struct lb_reader *reader = subscription->readers[0];
+	int64_t deadline_ns = clock_now_ns() + (int64_t)AWAIT_ENDS_MS * CLOCK_NS_PER_MS;
+	int left_ms;
+
+	subscription->opened_ms = clock_wall_ms();
+	lb_reader_work(reader, true, clock_now_ns());
+	while (reader->asked != LB_ASK_NOTHING && (left_ms = lb_wait_ms(deadline_ns, clock_now_ns())) > 0) {
+		lb_wait_for(lb_connection_source(reader->connection), left_ms);
+		reader->ready = true;
+		lb_reader_process(reader, clock_now_ns());
+		lb_reader_work(reader, true, clock_now_ns());
+	}
+	subscription->has_early_ends = reader->metadata != NULL;
+}
+
+/*
+ * Fixes the start of each partition that this METADATA cannot place at its end during lb_subscription_open. If that end is unknown,
+ * the partition starts at the time of that call.
+ */
+static void
+fix_late_starts(const struct lb_subscription *subscription, const struct lb_topic_metadata *topic)
+{
+	for (size_t i = 0; i < subscription->reader_count; i++) {
+		struct lb_cursor *cursor = &subscription->readers[i]->cursor;
+		int64_t end = subscription->has_early_ends ? topic->partitions[cursor->partition].high_watermark : -1;
+
+		if (cursor->since_ms < 0 && (end < 0 || lb_cursor_wants(cursor) == LB_ASK_FIND)) {
+			cursor->since_ms = MAX(subscription->opened_ms - LB_CLOCK_SKEW_MS, 0);
+			cursor->since_offset = end;
+		}
+	}
+}
+
 /* Whatever a partition has that the topic has only got since is read from its beginning; a replay's end was taken before. */
 static void
 take_topic(struct lb_subscription *subscription, const struct lb_metadata *metadata, const struct lb_topic_metadata *topic)
@@ -237,6 +277,8 @@ take_topic(struct lb_subscription *subscription, const struct lb_metadata *metad
 		if (!has_partitions(subscription, topic) || !add_readers(subscription, topic, 0))
 			return;
 		subscription->placed = true;
+		if (subscription->options.start == LB_START_LATEST && metadata->version > 1)	/* version 1 lacks FIND */
+			fix_late_starts(subscription, topic);
 	} else if (all && (size_t)topic->partition_count > subscription->reader_count) {
 		if (!add_readers(subscription, topic, subscription->reader_count))
 			return;
@@ -253,5 +295,6 @@ lb_placing_take(struct lb_subscription *subscription, struct lb_reader *reader)
 	reader->metadata = NULL;
 	subscription->setting.metadata_bytes = METADATA_TOPIC_BYTES + (size_t)topic->partition_count * METADATA_PARTITION_BYTES;
 	take_topic(subscription, metadata, topic);
+	subscription->has_early_ends = false;
 	lb_metadata_free(metadata);
 }

@@ -275,6 +275,8 @@ lb_subscription_open(struct lb_subscription **subscription, const char *address,
 		release(&new->source);
 		return code;
 	}
+	if (options->start == LB_START_LATEST)
+		lb_placing_await_ends(new);
 	lb_reader_set_queued(new->readers[0], LB_QUEUE_DUE, true);
 	new->left_ns = clock_now_ns();
 	*subscription = new;

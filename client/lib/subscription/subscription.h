@@ -15,6 +15,8 @@ struct lb_subscription {
 	struct lb_reader **readers;	/* at least one, the first, which asks for METADATA */
 	size_t reader_count, reader_capacity;
 	bool placed;			/* METADATA has said which partitions there are */
+	bool has_early_ends;		/* the first reader holds METADATA that arrived within lb_subscription_open */
+	int64_t opened_ms;		/* the wall clock at that call; only for LB_START_LATEST */
 	bool paused;
 	bool stopped;
 	struct lb_error error;		/* what it has stopped with: LB_ENDED = at the end */
@@ -26,6 +28,8 @@ struct lb_subscription {
 
 /* One more reader; NULL: no memory. */
 struct lb_reader *lb_placing_add(struct lb_subscription *subscription, int32_t partition);
+/* Waits briefly for the first METADATA, so that LB_START_LATEST misses nothing that the program appends next. No callbacks. */
+void lb_placing_await_ends(struct lb_subscription *subscription);
 /* A reader has METADATA: what follows. May call back, and be freed in it. */
 void lb_placing_take(struct lb_subscription *subscription, struct lb_reader *reader);
 
