@@ -208,32 +208,20 @@ an_operator_edits_positions_with_only_http() {
 bad_records_go_to_the_dead_letter_topic() {
 	start_gateway
 	printf '{"order":3}\nno JSON\n[]\n\377\n' >bad
-	{ echo '{"customer":1}'; cat bad; echo '{"customer":2}'; } | logbroker produce orders/0
-	print_recipe $tutorial failed.append >billing.py
-	python3 billing.py >bills 2>python.err &
-	await grep -qsx 'bill for 2' bills
+	{ echo '{"id":1}'; cat bad; echo '{"id":2}'; } | logbroker produce orders/0
+	{ print_recipe $tutorial 'def send_mail' | sed '$d'; print_recipe $tutorial failed.append; } >mailer.py
+	python3 mailer.py >mails 2>python.err &
+	await grep -qsxF 'mail for {"id": 2}' mails
 	kill $!
-	seq -f 'bill for %g' 2 | cmp - bills
+	seq -f 'mail for {"id": %g}' 2 | cmp - mails
 	logbroker consume failed | cmp - bad
-	stop_broker
-}
-
-each_cron_run_handles_the_new_records_and_exits() {
-	start_gateway
-	print_recipe $tutorial 'def report' >report.py
-	print_recipe $tutorial report.txt | sed -E 's/^([0-9*]+ ){5}//; s/=(.*)/="\1"/' >job
-	add_orders 1 20
-	PYTHONPATH='' timeout 120 sh -e job
-	add_orders 21 40
-	PYTHONPATH='' timeout 120 sh -e job
-	sort -n report.txt | cmp - <(seq 40)
 	stop_broker
 }
 
 the_export_has_each_record() {
 	start_gateway
 	add_orders 1 20
-	print_recipe $tutorial orders.jsonl | python3
+	print_recipe $tutorial 'orders.read()' | python3
 	sort -n orders.jsonl | cmp - <(seq 20)
 	stop_broker
 }
@@ -241,7 +229,7 @@ the_export_has_each_record() {
 the_export_has_one_line_for_indented_json() {
 	start_gateway
 	printf '{\r\n "a": "x\\ny"\n}' | curl -fsS --data-binary @- "$gateway/topics/orders?framing=none"
-	print_recipe $tutorial orders.jsonl | python3
+	print_recipe $tutorial 'orders.read()' | python3
 	[ "$(<orders.jsonl)" = '{   "a": "x\ny" }' ]
 	stop_broker
 }
@@ -253,13 +241,13 @@ totals_are() {
 # The second run dies inside its transaction, after it has changed the totals.
 the_projection_counts_each_order_once_across_crashes() {
 	start_gateway
-	print_recipe $tutorial sqlite3 >totals.py
-	printf '{"customer":%d}\n' 7 7 8 | logbroker produce orders/0
+	print_recipe $tutorial GUARD >totals.py
+	printf '{"id":%d,"customer":%d}\n' 1 7 2 7 3 8 | logbroker produce orders/0
 	python3 totals.py 2>python.err &
 	await slowly totals_are '(7, 2) (8, 1)'
 	kill $!
 	wait $! || :
-	printf '{"customer":%d}\n' 7 9 | logbroker produce orders/0
+	printf '{"id":%d,"customer":%d}\n' 4 7 5 9 | logbroker produce orders/0
 	sed 's/db.execute(COUNT.*/&; import os; os.write(2, b"crash"); os._exit(1)/' totals.py >dying.py
 	fails_with crash python3 dying.py
 	python3 totals.py 2>python.err &
@@ -269,13 +257,14 @@ the_projection_counts_each_order_once_across_crashes() {
 }
 
 # The second copy runs as a cron job while the first holds a batch. The first round starts from NULL.
+# A repeated ID is an error here, so that only the guard can prevent a repeat.
 two_projections_count_each_order_once() {
 	local total
 	start_gateway
-	print_recipe $tutorial sqlite3 | sed 's/position=saved/&, until="now"/' >second.py
+	print_recipe $tutorial GUARD | sed 's/position=saved/&, until="now"/; s/OR IGNORE INTO seen/INTO seen/' >second.py
 	sed 's/^\( *\)with db:/\1import subprocess; subprocess.run(["python3", "second.py"], check=True)\n&/' second.py >first.py
 	for total in 100 200; do
-		seq 100 | sed 's/.*/{"customer":7}/' | logbroker produce orders
+		seq -f '{"id":%g,"customer":7}' $((total - 99)) $total | logbroker produce orders
 		python3 first.py
 		totals_are "(7, $total)"
 	done
@@ -312,7 +301,6 @@ check an_operator_rewinds_after_a_restore
 check an_operator_has_records_handled_again
 check an_operator_edits_positions_with_only_http
 check bad_records_go_to_the_dead_letter_topic
-check each_cron_run_handles_the_new_records_and_exits
 check the_export_has_each_record
 check the_export_has_one_line_for_indented_json
 check the_projection_counts_each_order_once_across_crashes

@@ -50,8 +50,8 @@ prepare() {
 # expect_answer STATUS: the tutorial's request must get this status.
 expect_answer() {
 	local command
-	command=$(print_display $tutorial 'curl -d order' | sed -n "s/127.0.0.1/$host/; s/^\\$ //p")
-	[ "$($command -sS -m 60 -o answer -w '%{http_code}')" = "$1" ]
+	command=$(print_display $tutorial 'curl --retry' | sed -n "s/127.0.0.1/$host/; s/^\\$ //p")
+	[ "$(sh -c "$command --retry 0 -sS -m 60 -o answer -w '%{http_code}'")" = "$1" ]
 }
 
 the_view_says_whether_the_order_is_stored() {
@@ -80,19 +80,19 @@ the_view_says_whether_the_order_is_stored() {
 the_service_stops_after_its_record_and_repeats_nothing() {
 	local service line
 	prepare "$@"
-	seq -f 'record-%01000g' 1200 | logbroker produce events
+	seq -f '{"id":"record-%01000g"}' 1200 | logbroker produce events
 	mkfifo output
 	"${program[@]}" >output 2>program.err &
 	service=$!
 	{ read -r line; kill $service; echo "$line"; cat; } <output >first
 	wait $service
-	echo record-last | logbroker produce events
+	echo '{"id":"record-last"}' | logbroker produce events
 	"${program[@]}" >second 2>program.err &
 	service=$!
 	await grep -qs record-last second
 	kill $service
 	wait $service
-	grep -oh 'record-[0-9a-z]*' first second | cmp - <(logbroker consume events)
+	grep -oh 'record-[0-9a-z]*' first second | cmp - <(logbroker consume events | cut -d '"' -f 4)
 	stop_broker
 }
 
@@ -125,7 +125,7 @@ the_go_programs_are_as_gofmt_prints_them() {
 install_once python "$here/requirements.txt"
 check the_go_programs_are_as_gofmt_prints_them
 check the_view_says_whether_the_order_is_stored
-check the_service_stops_after_its_record_and_repeats_nothing python $tutorial send_mail
+check the_service_stops_after_its_record_and_repeats_nothing python $tutorial 'def send_mail'
 check the_service_stops_after_its_record_and_repeats_nothing python $libraries asyncio
 check the_service_stops_after_its_record_and_repeats_nothing node $libraries console.log
 check the_service_stops_after_its_record_and_repeats_nothing go $libraries NewConsumer

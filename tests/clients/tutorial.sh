@@ -50,7 +50,7 @@ a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas() {
 topic_has_the_orders_by_key() {
 	logbroker consume -o jsonl json | sort >stored
 	[ "$(wc -l <stored)" = 1000 ]
-	seq 0 999 | awk '{ printf "%d:{\"customer\": %d, \"order\": %d}\n", $1 % 10, $1 % 10, $1 }' |
+	seq 0 999 | awk '{ printf "%d:{\"id\": \"old-%d\", \"customer\": %d}\n", $1 % 10, $1, $1 % 10 }' |
 	    logbroker produce --key-delim : binary
 	logbroker consume -o jsonl binary | sed 's/"binary"/"json"/' | sort | cmp - stored
 }

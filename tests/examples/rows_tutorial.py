@@ -2,16 +2,16 @@
 
 from manual import Display, File
 from roles import Follower, OneShot, Writer
-from table import ENDS, REPORTS, SURVIVES, Row, expect
+from table import ENDS, SURVIVES, Row, expect
 
 PAGE = "logbroker-tutorial.7"
 GATEWAY = {"127.0.0.1:9194": "localhost:9094"}
 WITH_LIBRARY = 'PYTHONPATH="$TOP/client/python" python3 -B example'
-FROM_INPUT = {"for n in range(1000):": "for line in open(0):", 'n % 10, {"customer": n % 10, "order": n}': "line.split()",
-              "json.dumps(event)": "event"}
+FROM_INPUT = {"for n in range(1000):": "for line in open(0):", "n % 10": "line.split()[0]",
+              '{"id": f"old-{n}", "customer": key}': "line.split()[1]", "json.dumps(event)": "event"}
 FAILS = ENDS.saying("Unavailable|OutcomeUnknown")
 APPENDS = expect(restart=SURVIVES | FAILS, kill=FAILS, frozen=FAILS, slow=SURVIVES, lost=FAILS, full=SURVIVES | FAILS)
-FOLLOWS = expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, retention=REPORTS.saying("skipped"),
+FOLLOWS = expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, retention=ENDS.saying("--to earliest"),
                  restore=ENDS.saying("409"))
 INSTALL_PANDAS = """bash -c '. "$0"; install_once pandas "$here/pandas.txt"' "$TOP/tests/clients/common.sh" """
 CUT = ENDS.saying("IncompleteRead|ConnectionResetError")
@@ -20,8 +20,8 @@ ROWS = [
     # Each record is a request. Half of them may come during a mishap, and must not count as spinning.
     Row("tutorial-append", Display(PAGE, "key=str(key)"), Writer(line="{key} {record}\n", records=320, backlog=200), APPENDS,
         edits=GATEWAY | FROM_INPUT, command=WITH_LIBRARY, topic="orders", timeout=5),
-    Row("tutorial-consumer", Display(PAGE, "send_mail"), Follower(), FOLLOWS, edits=GATEWAY | {"Path.home()": "Path()"},
-        command=WITH_LIBRARY, topic="orders", timeout=40),
+    Row("tutorial-consumer", Display(PAGE, "def send_mail"), Follower(record='{{"id":"{record}"}}'), FOLLOWS,
+        edits=GATEWAY | {"Path.home()": "Path()"}, command=WITH_LIBRARY, topic="orders", timeout=40),
     # pandas has no timeout, so it waits for a frozen broker. The backlog exceeds what the sockets hold.
     Row("tutorial-pandas", Display(PAGE, "read_json"), OneShot(record='{{"text":"{record}"}}', backlog=15000),
         expect(restart=CUT, kill=CUT, frozen=SURVIVES, slow=SURVIVES, retention=CUT, restore=CUT),
@@ -32,11 +32,10 @@ ROWS = [
 
 LIBRARIES = "logbroker-libraries.3"
 SERVICES = [
-    Display(PAGE, "Flask"),
     *(Display(LIBRARIES, text) for text in ("asyncio", "console.log", "NewConsumer", "as producer", "stopping", "NewProducer")),
 ]
 RECIPES = [
-    *(Display(PAGE, text) for text in ("failed.append", "def report", "report.txt", "sqlite3", "orders.jsonl")),
+    *(Display(PAGE, text) for text in ("failed.append", "orders.read()")),
     *(Display("logbroker-operations.7", text) for text in ("send_mail", "User=mailer")),
     Display(LIBRARIES, "expect=end"),
 ]

@@ -177,7 +177,8 @@ def run_table(cases: list[tuple[Row, str]], keep: bool) -> list[tuple[str, str]]
     """Prints the table and the skipped cases. Returns the name and reason of each failure."""
     set_environment()
     launcher = Launcher({f"{row.name}:{mishap}": partial(run_inside, row, mishap) for row, mishap in cases}, CASE_SECONDS)
-    cases = [(row, mishap) for row, mishap in cases if can_run(f"{row.name}:{mishap}", launcher.obstacle, row.needs)]
+    cases = [(row, mishap) for row, mishap in cases
+             if can_run(f"{row.name}:{mishap}", launcher.obstacle or row.find_obstacle(), row.needs)]
     rows = {row.name: row for row, _ in cases}
     scratch, futures = make_scratch("examples.", keep), {}
     with (ThreadPoolExecutor(PROCESSORS) as builders, ThreadPoolExecutor(PROCESSORS) as costly,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
@@ -74,6 +75,7 @@ class Row:
     build: str = ""  # runs once, outside the namespaces; each case gets a copy of the directory
     setup: Callable[[Case], None] | None = None  # runs before the example; see Case.serve for a proxy
     needs: tuple[str, ...] = ()  # without these programs, the row is skipped
+    devices: tuple[str, ...] = ()  # the same without the right to write these files
     costly: bool = False  # the start needs seconds of processor time, so only one such case runs on each processor
     topic: str = "events"
     partitions: int = 8
@@ -112,6 +114,9 @@ class Row:
         for page, sentence in (result.stated for result in self.results.values() if result.stated):
             if sentence not in " ".join(read_page(page).split()):
                 raise LookupError(f"{page} no longer states the limit '{sentence}'")
+
+    def find_obstacle(self) -> str:
+        return ", ".join(f"cannot write {device}" for device in self.devices if not os.access(device, os.W_OK))
 
     def estimate_seconds(self, mishap: str) -> float:
         return {"frozen": self.timeout + 5, "kill": self.outage, "slow": self.role.backlog / 1000}.get(mishap, 0)
