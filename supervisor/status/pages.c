@@ -173,8 +173,8 @@ pages_check(const struct pages_view *view, int64_t since_ns, struct evbuffer *to
 	int count = 0;
 
 	data_dir_health(&page, &count, view);
-	if (view->old_program)
-		reason(&page, &count, "logsupervisor was replaced on disk, and cannot start workers of another release; "
+	if (view->other_release)
+		reason(&page, &count, "logsupervisor on disk is missing or of another release, so no worker can be replaced; "
 		    "restart the service");
 	for (int32_t i = 0; i < view->topics->group_count; i++)
 		worker_health(&page, &count, view, i, since_ns);

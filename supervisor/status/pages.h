@@ -72,7 +72,7 @@ struct pages_view {
 	int64_t started_ns;		/* CLOCK_MONOTONIC */
 	bool ready;
 	bool stopping;
-	bool old_program;		/* the supervisor's file has been replaced on disk, or removed */
+	bool other_release;		/* the supervisor's file on disk is of another release, or missing */
 	int64_t data_free_bytes, data_total_bytes;	/* -1 = unknown */
 	int64_t max_connections;	/* of the workers together, and of the gateway */
 	int64_t connections, connections_parked, connections_accepted, connections_refused;

@@ -3,10 +3,7 @@
 
 #include <event2/buffer.h>
 #include <event2/event.h>
-#include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
@@ -101,22 +98,6 @@ measure_disk(struct status *status, int64_t now_ns)
 	status->data_total_bytes = (int64_t)((fs.f_blocks - fs.f_bfree + fs.f_bavail) * fs.f_frsize);
 }
 
-/* The kernel's own word, in memory: no path is looked up. */
-static bool
-runs_old_program(pid_t pid)
-{
-	static const char mark[] = " (deleted)";
-	const size_t mark_length = sizeof(mark) - 1;
-	char link[64], program[PATH_MAX];
-	ssize_t length;
-
-	if (pid == 0)
-		return false;
-	snprintf(link, sizeof(link), "/proc/%ld/exe", (long)pid);
-	length = readlink(link, program, sizeof(program));
-	return length > (ssize_t)mark_length && memcmp(program + length - mark_length, mark, mark_length) == 0;
-}
-
 /* Returns `cpu` plus the time that the process has used since the last sample. `pid` is 0 if none runs. */
 static struct pages_cpu
 sample_cpu(struct pages_cpu cpu, int64_t pid)
@@ -172,7 +153,7 @@ collect_worker(const struct status *status, int32_t number)
 		.connections = child_connections(child),
 		.connections_ended = child_connections_ended(child),
 		.old_settings = child_outdated(child),
-		.old_program = runs_old_program(child_pid(child)),
+		.old_program = installed_has_replaced(child_pid(child)),
 		.restarted = last->number > 0,
 		.last_reason = last->reason,
 		.last_wall_ms = last->wall_ms,
@@ -198,7 +179,7 @@ status_collect(struct status *status, struct pages_view *view)
 		.started_ns = status->started_ns,
 		.ready = crew_ready(status->crew),
 		.stopping = crew_stopping(status->crew),
-		.old_program = runs_old_program(getpid()),
+		.other_release = installed_is_other_release(&status->installed),
 		.data_free_bytes = status->data_free_bytes,
 		.data_total_bytes = status->data_total_bytes,
 		.connections = handover_connections(status->handover),

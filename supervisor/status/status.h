@@ -9,6 +9,7 @@
 #include "supervisor/status/consumers.h"
 #include "supervisor/status/gone.h"
 #include "supervisor/status/http.h"
+#include "supervisor/status/installed.h"
 #include "supervisor/status/pages.h"
 #include "supervisor/status/rates.h"
 #include "supervisor/workers/crew.h"
@@ -33,6 +34,7 @@ struct status {
 	struct pages_readers *readers;
 	struct consumers consumers;
 	struct gone gone;
+	struct installed installed;
 	struct rates rates;
 	struct history *history;
 	struct event *sampler;

@@ -54,6 +54,22 @@ the_old_worker_serves_until_the_restart() {
 	stop_broker
 }
 
+the_check_passes_while_the_installed_release_is_the_running_one() {
+	start_installed logsupervisor logworker
+	cp -r bin same
+	install same/* bin
+	logbroker status | grep 'runs an old program' >/dev/null
+	logbroker status --check >/dev/null
+	install_other_release
+	has_status 3 logbroker status --check >/dev/null 2>&1
+	install same/* bin
+	logbroker status --check >/dev/null
+	logbroker restart-worker 0 >/dev/null
+	rm bin/*
+	has_status 3 logbroker status --check >/dev/null 2>&1
+	stop_broker
+}
+
 the_old_gateway_serves_and_reloads_but_is_not_replaced() {
 	local gateway broker_keys=$'[gateway]\nlisten = 127.0.0.1:0'
 	start_installed logsupervisor logworker loggateway
@@ -75,6 +91,7 @@ the_old_gateway_serves_and_reloads_but_is_not_replaced() {
 }
 
 check the_old_worker_serves_until_the_restart
+check the_check_passes_while_the_installed_release_is_the_running_one
 if [ -x "$build/loggateway" ] && command -v curl >/dev/null; then
 	check the_old_gateway_serves_and_reloads_but_is_not_replaced
 else
