@@ -190,6 +190,38 @@ changes_nothing() {
 	[[ ! -e restored || $(ls -A restored) == @(|lock) ]]
 }
 
+# The argument is a follower's position, or "" for a checkpoint.
+a_linked_position_is_late_until_its_directory_is_named() {
+	mkdir -p var/job shared
+	ln -s ../../shared/position var/job/position
+	start_broker
+	put 1 5
+	exits 0 consume --checkpoint var/job/position t
+	[ -z "$1" ] || echo "$1" >shared/position
+	launch_writer --every 1h --checkpoint var/job
+	logs "late: .*var/job/position .*add --checkpoint $(realpath shared)\$"
+	stop_writer 7
+	back_up --checkpoint var/job --checkpoint shared
+}
+
+checkpoint_keeps_a_link_unless_a_saved_file_has_its_name() {
+	mkdir -p var/job shared
+	ln -s ../../shared/position var/job/position
+	ln -s "$PWD/broker.ini" var/job/settings
+	echo saved >var/job/note
+	start_broker
+	put 1 5
+	exits 0 consume --checkpoint var/job/position t
+	back_up --checkpoint var/job --checkpoint shared
+	ln -sf nowhere var/job/note
+	put 6 10
+	exits 0 consume --checkpoint var/job/position t
+	restores 1 5 --checkpoint var/job --checkpoint shared
+	[ "$(ls -A var/job/.before-restore.1)" = note ]
+	grep -qx saved var/job/note
+	grep -qx 'partition 0 5' var/job/position
+}
+
 # The pieces are emptied, so the records can only come from the first attempt.
 a_corrected_checkpoint_fetches_no_record_again() {
 	back_up_a_consumer
@@ -363,6 +395,10 @@ check the_guard_fails_if_it_cannot_list_one_destination
 check the_guard_takes_no_option_of_a_restore
 check checkpoint_puts_the_saved_files_back_and_keeps_the_others_aside
 check checkpoint_creates_a_lost_directory
+check checkpoint_keeps_a_link_unless_a_saved_file_has_its_name
+for position in '' 0:5 00000000000000000050002AAFZ; do
+	check a_linked_position_is_late_until_its_directory_is_named "$position"
+done
 check checkpoint_names_the_consumers_that_it_leaves_out
 check checkpoint_refuses_a_running_consumer
 check checkpoint_refuses_a_directory_that_the_backup_lacks

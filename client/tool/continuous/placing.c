@@ -92,6 +92,8 @@ placing_check_saved(const struct fileset *set, const char *directory)
 /* ---- writing ---- */
 
 struct moving {
+	const struct fileset *set;
+	const struct fileset_file *saved;	/* the directory in the set */
 	const struct folder *top;
 	struct folder aside;	/* it is created for the first file */
 };
@@ -110,12 +112,23 @@ create_aside(struct moving *m)
 	}
 }
 
+/* The backup has no links, and a consumer that loses the link to its position starts anew. */
+static bool
+is_kept_link(const struct moving *m, int fd, const char *name)
+{
+	char path[PATH_MAX + NAME_MAX + 1];
+	struct stat st;
+
+	snprintf(path, sizeof(path), "%s/%s", m->saved->path, name);
+	return fstatat(fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISLNK(st.st_mode) && fileset_find(m->set, path) == NULL;
+}
+
 static int
 move_aside(int fd, const char *name, void *context)
 {
 	struct moving *m = context;
 
-	if (positions_is_ignored(name))
+	if (positions_is_ignored(name) || is_kept_link(m, fd, name))
 		return 0;
 	if (m->aside.fd == -1 && create_aside(m) == -1)
 		return -1;
@@ -123,9 +136,9 @@ move_aside(int fd, const char *name, void *context)
 }
 
 static int
-clear_directory(const struct folder *top)
+clear_directory(const struct fileset *set, const struct fileset_file *saved, const struct folder *top)
 {
-	struct moving m = { .top = top, .aside.fd = -1 };
+	struct moving m = { .set = set, .saved = saved, .top = top, .aside.fd = -1 };
 	int result = folder_visit(top->fd, move_aside, &m) == 0 ? TOOL_DONE : folder_fail(top, "move the files of", "");
 
 	if (m.aside.fd != -1)
@@ -157,7 +170,7 @@ placing_restore(const struct fileset *set, const char *directory)
 	create_directories(directory);
 	result = folder_open(&top, NULL, directory, 0);
 	if (result == TOOL_DONE)
-		result = clear_directory(&top);
+		result = clear_directory(set, saved, &top);
 	if (result == TOOL_DONE)
 		result = positions_write(set, saved, &top);
 	if (result == TOOL_DONE)

@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <grp.h>
+#include <libgen.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +26,9 @@ struct owner {
 
 struct reading {
 	struct fileset *set;
-	FILE *notices;
+	const char *const *directories;
+	int directory_count;
+	FILE *lacks, *notices;
 	struct owner owner;
 	char path[PATH_MAX];	/* of the current file; it stays after a failure */
 };
@@ -154,6 +157,45 @@ positions_is_ignored(const char *name)
 	return strcmp(name, "lost+found") == 0 || strncmp(name, POSITIONS_ASIDE_PREFIX, strlen(POSITIONS_ASIDE_PREFIX)) == 0;
 }
 
+/* Recognizes a checkpoint, and both forms of a follower's position. */
+static bool
+is_position_file(const char *path)
+{
+	static const char checkpoint[] = "logbroker checkpoint ";
+	char head[sizeof(checkpoint)] = "";
+	struct stat st;
+	size_t digits;
+	int fd;
+
+	if (stat(path, &st) == -1 || !S_ISREG(st.st_mode) || (fd = segment_open_regular(AT_FDCWD, path, O_RDONLY)) == -1)
+		return false;
+	file_close(fd, (int)segment_read(fd, head, sizeof(head) - 1, 0));
+	digits = strspn(head, "0123456789");
+	return strcmp(head, checkpoint) == 0 || digits == sizeof(head) - 1 || (digits > 0 && head[digits] == ':');
+}
+
+static bool
+is_in_trees(const struct reading *r, const char *path)
+{
+	for (int i = 0; i < r->directory_count; i++)
+		if (folder_is_inside(path, r->directories[i]))
+			return true;
+	return false;
+}
+
+/* A consumer saves the target of a link. A copy under the link's name would not restore that. */
+static void
+report_link(const struct reading *r)
+{
+	char target[PATH_MAX];
+
+	if (realpath(r->path, target) != NULL && !is_in_trees(r, target) && is_position_file(target))
+		fprintf(r->lacks, "%s is a symbolic link to a position that is not copied; add --checkpoint %s\n", r->path,
+		    dirname(target));
+	else
+		fprintf(r->notices, "%s is a symbolic link, and is not copied\n", r->path);
+}
+
 static int read_directory(struct reading *r, int dir_fd, const char *name, int flags);
 
 /* Sockets, such as the locks of the library for Node.js, are left out. */
@@ -167,7 +209,7 @@ read_by_type(struct reading *r, int dir_fd, const char *name)
 	if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == -1)
 		return -1;
 	if (S_ISLNK(st.st_mode))
-		fprintf(r->notices, "%s is a symbolic link, and is not copied\n", r->path);
+		report_link(r);
 	if (S_ISDIR(st.st_mode))
 		return read_directory(r, dir_fd, name, O_NOFOLLOW);
 	return S_ISREG(st.st_mode) ? read_file(r, dir_fd, name) : 0;
@@ -202,25 +244,33 @@ read_directory(struct reading *r, int dir_fd, const char *name, int flags)
 	return file_close(fd, folder_visit(fd, read_entry, r));
 }
 
-void
-positions_read_tree(struct fileset *set, const char *directory, FILE *lacks, FILE *notices)
+static void
+read_tree(struct reading *r, const char *directory)
 {
-	struct reading r = { .set = set, .notices = notices };
 	char top[PATH_MAX];
 
-	if (positions_resolve(directory, r.path) == -1) {
-		fprintf(lacks, "--checkpoint %s: %s\n", directory, tool_explain(errno));
+	if (positions_resolve(directory, r->path) == -1) {
+		fprintf(r->lacks, "--checkpoint %s: %s\n", directory, tool_explain(errno));
 		return;
 	}
-	memcpy(top, r.path, sizeof(top));
-	if (read_directory(&r, AT_FDCWD, directory, 0) == 0)
+	memcpy(top, r->path, sizeof(top));
+	if (read_directory(r, AT_FDCWD, directory, 0) == 0)
 		return;
 	if (errno == EFBIG)
-		fprintf(lacks, "--checkpoint %s: these directories together may have %d MiB and %d files, and %s exceeds that; "
-		    "keep the positions in a directory of their own\n", top, FILESET_BYTES_MAX >> 20, FILESET_FILES_MAX, r.path);
+		fprintf(r->lacks, "--checkpoint %s: these directories together may have %d MiB and %d files, and %s exceeds that; "
+		    "keep the positions in a directory of their own\n", top, FILESET_BYTES_MAX >> 20, FILESET_FILES_MAX, r->path);
 	else
-		fprintf(lacks, "--checkpoint: cannot read %s: %s\n", r.path, tool_explain(errno));
-	fileset_remove(set, top);
+		fprintf(r->lacks, "--checkpoint: cannot read %s: %s\n", r->path, tool_explain(errno));
+	fileset_remove(r->set, top);
+}
+
+void
+positions_read_trees(struct fileset *set, const char *const *directories, int count, FILE *lacks, FILE *notices)
+{
+	struct reading r = { .set = set, .directories = directories, .directory_count = count, .lacks = lacks, .notices = notices };
+
+	for (int i = 0; i < count; i++)
+		read_tree(&r, directories[i]);
 }
 
 /* ---- writing ---- */

@@ -18,8 +18,11 @@ int positions_resolve(const char *directory, char path[PATH_MAX]);
 /* Adds a regular file as `path`. Returns 0, or -1 with errno; EFBIG if the set would exceed its limits. */
 int positions_read_file(struct fileset *set, int dir_fd, const char *name, const char *path);
 
-/* Adds the whole tree, or nothing of it and a line to `lacks`. Each link in it gets a line in `notices`. */
-void positions_read_tree(struct fileset *set, const char *directory, FILE *lacks, FILE *notices);
+/*
+ * Adds each whole tree, or nothing of it and a line to `lacks`. Each link gets a line in `notices`, or in `lacks` if it leads to a
+ * position outside these trees.
+ */
+void positions_read_trees(struct fileset *set, const char *const *directories, int count, FILE *lacks, FILE *notices);
 
 /*
  * Writes and flushes the files with absolute paths below the empty `top`. With a `tree` from the set, `top` becomes that directory
