@@ -97,7 +97,7 @@ print_curl(const struct settings_topic *topic, const char *gateway)
 	const char *body = holds_json(topic) ? "[{\"hello\":2},{\"hello\":3}]" : "hello over HTTP";
 
 	printf("\nOr over HTTP:\n\n  curl --data-binary '%s' http://%s/topics/%s\n", body, gateway, topic->name);
-	printf("  curl -f 'http://%s/topics/%s/records?until=now'\n", gateway, topic->name);
+	printf("  curl -f http://%s/topics/%s/records\n", gateway, topic->name);
 }
 
 void

@@ -105,6 +105,30 @@ asks_to_resume(const struct exchange *exchange)
 	return range != NULL && strncasecmp(range, "bytes=", 6) == 0 && strncmp(range + 6, "0-", 2) != 0;
 }
 
+/* Does the request use HTTP/1.0, or did it on the way to a proxy? Via lists the hops, as in "1.1 one, HTTP/1.0 two". */
+static bool
+uses_http_1_0(const struct exchange *exchange)
+{
+	for (const char *hop = find_header(exchange, "Via"); hop != NULL; hop = strchr(hop, ',')) {
+		hop += strspn(hop, ", \t");
+		if (strncmp(hop, "1.0 ", 4) == 0 || strncmp(hop, "HTTP/1.0 ", 9) == 0)
+			return true;
+	}
+	return http_head(exchange->client->http)->is_1_0;
+}
+
+/* `what` names the read in an error. */
+static bool
+check_range(struct exchange *exchange, const char *what)
+{
+	if (uses_http_1_0(exchange))
+		return REFUSE(400, "%s needs HTTP/1.1, because HTTP/1.0 cannot show that an answer was cut; "
+		    "in nginx, set proxy_http_version 1.1; or read in pages, from offset=-1", what);
+	if (asks_to_resume(exchange))
+		return REFUSE(400, "Range cannot resume %s, because each answer differs; download it from the start", what);
+	return true;
+}
+
 static bool
 check_query(struct exchange *exchange)
 {
@@ -125,12 +149,8 @@ check_query(struct exchange *exchange)
 		query->live = QUERY_ONCE;
 		query->until_ms = -1;
 	}
-	if (query_is_range(query) && http_head(exchange->client->http)->is_1_0)
-		return REFUSE(400, "until needs HTTP/1.1, because HTTP/1.0 cannot show that an answer was cut; "
-		    "in nginx, set proxy_http_version 1.1");
-	if (query_is_range(query) && asks_to_resume(exchange))
-		return REFUSE(400, "Range cannot resume an answer with until, because each answer differs; "
-		    "download it from the start");
+	if (query_is_range(query) && !check_range(exchange, "a read with until"))
+		return false;
 	if (query->live != QUERY_SSE || last_id == NULL || last_id[0] == '\0')
 		return true;
 	if (query->whole)
@@ -288,12 +308,32 @@ check_followers(struct exchange *exchange)
 	return REFUSE(503, "the gateway has too many followers; they may take nine tenths of %s", cause);
 }
 
+/* One page cannot hold all records, so a new exchange reads them as with until=now. Only a page has a length and an ETag. */
+static void
+read_again_as_range(struct exchange *page)
+{
+	struct client *client = page->client;
+	struct query query = page->query;
+	struct exchange *range;
+
+	if (!check_range(page, "a read of more than one page"))
+		return;
+	exchange_end(page);
+	range = exchange_new(client);
+	range->query = query;
+	range->query.until_ms = QUERY_UNTIL_NOW;
+	exchange_renew(range);
+	read_begin(range);
+}
+
 static void
 begin_read(struct exchange *exchange)
 {
 	int64_t due_ns = range_find_due_ns(&exchange->query);
 
 	choose_form(exchange, NULL);
+	if (query_wants_all(&exchange->query))
+		exchange->read.on_partial = read_again_as_range;
 	if (due_ns != 0)
 		exchange_wait(exchange, due_ns, begin_read);
 	else if (check_followers(exchange))

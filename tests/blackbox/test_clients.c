@@ -387,7 +387,7 @@ START_TEST(only_readers_that_lose_records_count_as_overtaken)
 		ck_assert_int_eq(fetch_records(fd, 0, 0, 1), WIRE_OFFSET_OUT_OF_RANGE);
 	}
 	web_expect_answer("GET /topics/t/0?offset=0", NULL, NULL, 410, NULL);
-	web_expect_answer("GET /topics/t/0?framing=len32", NULL, NULL, 200, NULL);
+	web_expect_answer("GET /topics/t/0?offset=-1&framing=len32", NULL, NULL, 200, NULL);
 	ck_assert(broker_metric(&broker, OVERTAKEN, T0) == 3 && broker_metric(&broker, OVERTAKEN, NULL) == 3);
 	session_disconnect((int[]){ held, fd }, 2);
 	clockhold_resume();

@@ -141,7 +141,7 @@ a_page_stores_json_by_fetch_and_by_beacon() {
 	start_gateway
 	{
 		echo "const url = 'http://$gateway/topics/json';"
-		print_example 'fetch(url'
+		echo 'fetch(url, {method: "POST", body: JSON.stringify([{a: 1}, {a: 2}])});'
 		echo 'navigator.sendBeacon(url, new Blob([JSON.stringify({a: 3})], {type: "application/json"}));'
 	} | run_in_page
 	await slowly has_records 3

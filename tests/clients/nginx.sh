@@ -87,9 +87,15 @@ only_an_append_that_was_not_sent_is_marked_as_not_stored() {
 	start_gateway
 }
 
-until_is_refused_over_http_1_0() {
-	expect_status 505 --http1.0 --no-alpn -u ann:secret "$proxy/topics/events/records?until=now"
-	expect_status 200 --http1.0 --no-alpn -u ann:secret "$proxy/topics/events/records"
+http_1_0_gets_at_most_a_page() {
+	local url=$proxy/topics/events/records old=(--http1.0 --no-alpn -u ann:secret)
+	expect_status 400 "${old[@]}" "$url?until=now"
+	expect_status 200 "${old[@]}" "$url"
+	seq -f %099g 20000 | tee lines | logbroker produce events
+	expect_status 400 "${old[@]}" "$url"
+	expect_status 200 "${old[@]}" "$url?offset=-1"
+	expect_status 200 -u ann:secret "$url"
+	cmp answer lines
 }
 
 # Runs the page of loggateway(8) with the credentials that the recipe asks for. The console gets what the page shows.
@@ -145,7 +151,7 @@ check behind_proxy a_post_of_15_mb_is_stored_over_http_2
 check behind_proxy a_topic_for_local_readers_stays_closed 'allow_read = 127.0.0.1'
 check behind_proxy an_append_fails_while_the_broker_is_away
 check behind_proxy only_an_append_that_was_not_sent_is_marked_as_not_stored
-check behind_proxy until_is_refused_over_http_1_0
+check behind_proxy http_1_0_gets_at_most_a_page
 need_followers
 check the_page_follows_from_another_origin
 check followers_get_each_record_once_across_an_outage_of_10_s

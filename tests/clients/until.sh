@@ -1,5 +1,5 @@
 #!/bin/bash
-# curl and pandas read a whole topic of eight partitions with until=now. A record begins with its partition's number.
+# curl and pandas read a whole topic of eight partitions with one GET. A record begins with its partition's number.
 # Other clients only show that they notice a cut answer.
 set -u
 # shellcheck source=tests/clients/common.sh
@@ -56,7 +56,7 @@ by_partition() {
 
 # begin_reading READER BASE_URL: returns while the answer is still incomplete.
 begin_reading() {
-	"$1" "$2/topics/events/records?until=now" >body 2>reader.err &
+	"$1" "$2/topics/events/records" >body 2>reader.err &
 	reader=$!
 	await slowly grep -qsi '^stream-next-offset:' headers
 }
@@ -109,7 +109,7 @@ pandas_reads_a_json_topic_as_rows() {
 	start_gateway
 	fill_topic json '{"payload":"P %098g"}'
 	touch go
-	pandas_json "http://$gateway/topics/json/records?until=now" >body
+	pandas_json "http://$gateway/topics/json/records" >body
 	cmp <(by_partition body) <(logbroker consume json | cut -d '"' -f 4 | by_partition)
 	stop_broker
 }
@@ -198,7 +198,7 @@ notices_a_cut() {
 	start_gateway
 	choose_route "$2"
 	fill_topic events 'P %0998g'
-	"copy_with_$1" "$base/topics/events/records?until=now" 2>reader.err | { head -c 1 >begun; await test -e go; cat >body; } &
+	"copy_with_$1" "$base/topics/events/records" 2>reader.err | { head -c 1 >begun; await test -e go; cat >body; } &
 	reader=$!
 	await slowly test -s begun
 	"$3"

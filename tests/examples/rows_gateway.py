@@ -1,13 +1,11 @@
 """The programs and recipes of loggateway(8)."""
 
-import re
 from dataclasses import dataclass, replace
 
-from case import Case, Failure
+from case import Case
 from manual import Display, File, Session
 from roles import Counter, Follower, OneShot, Writer
-from table import ENDS, REPEATS, REPORTS, SHORT_LINGER, SURVIVES, Row, expect
-from verdict import Observed
+from table import ENDS, REPEATS, SHORT_LINGER, SURVIVES, Row, expect
 
 PAGE = "loggateway.8"
 BROWSERS = {"chromium": "chromium", "firefox": "firefox-esr"}
@@ -33,16 +31,7 @@ LD_LIBRARY_PATH=$(IFS=:; echo "${{libraries[*]}}") exec {UNPACKED}/sbin/syslog-n
 
 @dataclass(kw_only=True)
 class Page(Follower):
-    """The page reports removed records between the others. It must give their number."""
-
     from_now: bool = True
-
-    def finish(self, case: Case) -> Observed:
-        seen = super().finish(case)
-        counts = [int(count) for count in re.findall(rb"Skipped (\d+) records", case.stdout())]
-        if sum(counts) != seen.removed:
-            raise Failure(f"retention took {seen.removed} records, but the page reports {counts}")
-        return replace(seen, stderr=seen.stderr + "Skipped" * len(counts))
 
 
 # A browser is costly, so these roles take only the mishaps that their rows add.
@@ -69,7 +58,7 @@ def start_nginx(case: Case, port: int = 443) -> None:
 def list_browser_rows(name: str, program: str) -> list[Row]:
     page = Row(f"page-{name}", Display(PAGE, "<script"), Page(),
                expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES,
-                      retention=REPORTS.saying("Skipped"), restore=ENDS.saying("Stopped: .*restored")),
+                      retention=ENDS.saying("Stopped: .*is gone"), restore=ENDS.saying("Stopped: .*restored")),
                command=f'exec "$TOP/tests/examples/browser.py" {name} example 3000', needs=(program,), ini=ORIGIN, outage=12,
                edits={"120000": "25000"}, timeout=25, costly=True)
     if name == "firefox":
@@ -98,7 +87,7 @@ def behind_nginx(row: Row) -> Row:
 
 
 NGINX_URL = "https://ann:secret@localhost"
-UNTIL = Row("until", Session(PAGE, "records?until=now"), OneShot(),
+UNTIL = Row("until", Session(PAGE, "curl -f localhost:9094/topics/events/records"), OneShot(),
             expect(restart=ENDS, kill=ENDS, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=ENDS, restore=ENDS),
             needs=("curl",), timeout=5)
 
@@ -129,6 +118,5 @@ EXEMPT = {
     Display(PAGE, "newline_delimited"): "settings for Vector, which Debian does not package; the page calls them untested",
     Display(PAGE, "json_lines"): "settings for Fluent Bit, which Debian does not package",
     Display(PAGE, "streamCursor"): "output, which tests/clients/examples.sh compares",
-    Display(PAGE, "fetch(url, {method"): "a single call that shows a header",
     Display(PAGE, "systemctl reload nginx"): "commands that a person types once; tests/clients/nginx.sh runs the trial",
 }

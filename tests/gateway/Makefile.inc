@@ -5,6 +5,7 @@ suites += %D%/test_calls %D%/test_offsets %D%/test_refusals %D%/test_shared %D%/
 suites += %D%/test_container %D%/test_failures %D%/test_load %D%/test_memory %D%/test_requests %D%/test_round_trip %D%/test_rules
 suites += %D%/test_condition %D%/test_crowds %D%/test_gaps %D%/test_limit %D%/test_random_reads %D%/test_range %D%/test_topic
 suites += %D%/test_drain %D%/test_restarts %D%/test_keys %D%/test_stored %D%/test_stalls %D%/test_polls %D%/test_ends
+suites += %D%/test_plain
 test_helpers += %D%/slowlog.so
 endif
 %C%_test_crowds_SOURCES = %D%/test_crowds.c %D%/topic_kit.c
@@ -18,6 +19,7 @@ endif
 %C%_test_offsets_SOURCES = %D%/test_offsets.c %D%/topic_kit.c
 %C%_test_random_reads_SOURCES = %D%/test_random_reads.c %D%/topic_kit.c
 %C%_test_range_SOURCES = %D%/test_range.c %D%/topic_kit.c
+%C%_test_plain_SOURCES = %D%/test_plain.c %D%/topic_kit.c
 %C%_test_polls_SOURCES = %D%/test_polls.c %D%/topic_kit.c
 %C%_test_refusals_SOURCES = %D%/test_refusals.c %D%/topic_kit.c
 %C%_test_shared_SOURCES = %D%/test_shared.c %D%/topic_kit.c

@@ -164,7 +164,7 @@ a_place_without_an_offset_is_where_the_gateway_starts() {
 	shift_clock $((-day / 2))
 	start_with 't = 2'
 	while read -r query _; do
-		save "$query" t "$query"
+		save "$query" t "$query&limit=1000"	# a page, because a partition is closed
 	done <<<"$late_starts"
 	reports_only 0 'partition 1 is closed' offset=now t
 	stop_broker

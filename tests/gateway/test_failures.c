@@ -103,7 +103,7 @@ START_TEST(a_full_disk_gives_503_and_stores_nothing)
 	ck_assert_msg(web.status == 503 && web_number(&web, "Retry-After") > 0, "%s%s", web.head, web.body.data);
 	ck_assert_ptr_nonnull(strstr((char *)web.body.data, "its disk may be full; the server's log says why"));
 	ck_assert_int_eq(wire_high_watermark(fd, "t", 0), stored);
-	web_expect_answer("GET /topics/t/0", NULL, NULL, 200, "xxx");
+	web_expect_answer("GET /topics/t/0?offset=-1", NULL, NULL, 200, "xxx");
 	ck_assert_int_eq(mount("none", path, "tmpfs", MS_REMOUNT, "size=64m"), 0);
 	while (web_ask(&web, "POST /topics/t/0", NULL, record) == 503)
 		usleep(50000);
@@ -173,7 +173,7 @@ START_TEST(a_damaged_record_ends_the_answer_before_it)
 	web_expect_answer("POST /topics/t/0", NULL, "a\nb\nc\n", 204, NULL);
 	broker_partition_path(&broker, "t", 0, 0, path, sizeof(path));
 	procs_patch_file(path, 2 * 8 + 1, "B", 1);
-	web_expect_answer("GET /topics/t/0", NULL, NULL, 200, "Stream-Next-Offset: 00000000000000000001");
+	web_expect_answer("GET /topics/t/0?offset=-1", NULL, NULL, 200, "Stream-Next-Offset: 00000000000000000001");
 	web_expect_answer("GET /topics/t/0?offset=1", NULL, NULL, 500, "offset 1 is damaged");
 	web_expect_answer("GET /topics/t/0?offset=1", NULL, NULL, 500, "logbroker seek --checkpoint PATH t/0 --to 2");
 	web_expect_answer("GET /topics/t/0?offset=2", NULL, NULL, 200, "c\n");

@@ -120,7 +120,7 @@ START_TEST(the_place_of_a_closed_partition_is_a_time)
 {
 	start_with_nines(&three);
 	restart_after("mkdir away && mv data/t-0/*.log away");
-	read_topic("last=1", 200);
+	read_topic("offset=-1&last=1", 200);
 	expect_request(format_text("GET /topics/t/offsets?offset=%s", position), 503);
 	expect_rows((struct row[]){
 		{ "offsets?last=1", 503, "partition 0 is closed", 0 },

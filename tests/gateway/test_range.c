@@ -101,6 +101,7 @@ START_TEST(a_time_ends_the_range_and_the_position_never_goes_back)
 	append_text(1, "b0");
 	ck_assert_str_eq(read_topic(format_text("until=@%lld", (long long)between), 200), "a0\na1\na2\nc0\nc1\n");
 	ck_assert_ptr_null(strstr(web.head, "Stream-Up-To-Date"));
+	ck_assert_str_eq(read_topic(format_text("last=1&until=@%lld", (long long)between), 200), "a2\nc1\n");
 	ck_assert_str_eq(read_further("until=now", 200), "a3\nb0\n");
 	memcpy(last, position, sizeof(last));
 	ck_assert_str_eq(read_further(format_text("until=@%lld", (long long)between), 200), "");

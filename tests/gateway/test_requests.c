@@ -109,6 +109,11 @@ static const struct append_row {
 	{ "j/0", "Content-Type: application/x-ndjson\r\n", BYTES("{\n}\n{\n}\n"), 204, "{\n}|{\n}|" },
 	{ "j/0", TEXT, BYTES("\n  {}\n\n{}\n "), 204, "{}|{}|" },
 	{ "j/0", TEXT, BYTES(BOM "[1,2]\n{}\n"), 204, "[1,2]|{}|" },
+	{ "j/0", TEXT, BYTES("[1,[2]]"), 204, "1|[2]|" },
+	{ "j/0", TEXT, BYTES("[1,2]\n"), 204, "[1,2]|" },
+	{ "j/0", TEXT, BYTES("[1]\n[2]"), 204, "[1]|[2]|" },
+	{ "j/0", TEXT, BYTES("[\"\xff\"]"), 204, "[\"\xff\"]|" },
+	{ "j/0", "Content-Type: application/x-ndjson\r\n", BYTES("[1,2]"), 204, "[1,2]|" },
 	{ "j/0", TEXT, BYTES("[1,2]\n\n"), 204, "[1,2]|\n|" },
 	{ "j/0", "Content-Type: application/x-ndjson\r\n", BYTES("[1,2]\n[3,4][5,6]\n"), 204, "[1,2]|[3,4][5,6]|" },
 	{ "j/0", TEXT, BYTES("[1,2]\r\n{} {}\r\n1 2"), 204, "[1,2]\r|{} {}\r|1 2|" },
@@ -595,7 +600,7 @@ START_TEST(a_record_larger_than_an_answer_comes_whole)
 	web_expect_event(&stream, "control", 1, "upToDate");
 	produce_text(fd, "t", "after");
 	web_expect_event(&stream, "data", 2, "after\n");
-	ck_assert_int_eq(web_ask(&web, "GET /topics/t/0", NULL, NULL), 200);
+	ck_assert_int_eq(web_ask(&web, "GET /topics/t/0?offset=-1", NULL, NULL), 200);
 	ck_assert(strcmp((char *)web.body.data, record) == 0 && strstr(web.head, UP_TO_DATE) == NULL);
 	web_close(&web);
 	web_close(&stream);

@@ -18,7 +18,8 @@ static const struct request_row {
 	{ "records", 200, "a0\na1\na2\nc0\nc1\n" },
 	{ "records/?offset=-1&since=1h", 200, "a0\na1\na2\nc0\nc1\n" },
 	{ "records?since=2100-01-01", 200, "" },
-	{ "records?offset=now&last=1", 200, "" },
+	{ "records?offset=now&last=1", 400, "use only one" },
+	{ "records?offset=now&since=1h&live=sse", 400, "use only one" },
 	{ "records?last=0", 200, "" },
 	{ "records?last=1", 200, "a2\nc1\n" },
 	{ "records?last=99&partitions=2%2C1", 200, "c0\nc1\n" },
@@ -118,7 +119,7 @@ START_TEST(partitions_with_a_backlog_take_turns)
 	for (int letter = 'a'; letter <= 'f'; letter++)
 		await_event(&stream, "data", (char[]){ (char)letter, '\n', '\0' });
 	for (int letter = 'a'; letter <= 'f'; letter++) {
-		ck_assert_int_eq(*(letter == 'a' ? read_topic("", 200) : read_further("", 200)), letter);
+		ck_assert_int_eq(*(letter == 'a' ? read_topic("offset=-1", 200) : read_further("", 200)), letter);
 		ck_assert_int_eq(strstr(web.head, "Stream-Up-To-Date") != NULL, letter == 'f');
 	}
 	web_close(&stream);
@@ -236,7 +237,7 @@ START_TEST(a_removed_or_damaged_record_is_not_compared)
 	procs_patch_file(path, 2 * (8 + 2) + 8, "X", 1);
 	append_text(0, "a3");
 	ck_assert_str_eq(read_further("", 200), "a3\n");
-	ck_assert_str_eq(read_topic("partitions=0,2", 200), "a0\na1\n");
+	ck_assert_str_eq(read_topic("offset=-1&partitions=0,2", 200), "a0\na1\n");
 	ck_assert_str_eq(read_further("", 200), "c0\nc1\n");
 	expect_text(read_further("", 500), "damaged in partition 0");
 	ck_assert_int_eq(web_number(&web, "Logbroker-Partition"), 0);
@@ -281,7 +282,7 @@ START_TEST(a_closed_partition_holds_up_no_other)
 	read_topic("", 200);
 	memcpy(checked, position, sizeof(position));
 	restart_after("mkdir away && mv data/t-0/*.log away");
-	ck_assert_str_eq(read_topic("", 200), "c0\nc1\n");
+	ck_assert_str_eq(read_topic("offset=-1", 200), "c0\nc1\n");
 	expect_text(web.head, "Logbroker-Closed-Partitions: 0\r\n");
 	memcpy(from_start, position, sizeof(position));
 	expect_request("HEAD /topics/t/records", 200);
@@ -314,7 +315,7 @@ START_TEST(an_unreadable_record_is_not_compared)
 	    .in_memory = true });
 	for (int letter = 'a'; letter <= 'c'; letter++)
 		append_text(0, make_record((char)letter, MIB + KIB));
-	read_topic("", 200);
+	read_topic("offset=-1", 200);
 	memcpy(before, position, sizeof(before));
 	ck_assert_int_eq(*read_further("", 200), 'b');
 	broker_partition_path(&broker, "t", 0, 1, path, sizeof(path));

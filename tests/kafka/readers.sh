@@ -55,6 +55,14 @@ a_reader_gets_the_records_before_a_gap_and_then_its_end() {
 	answers 409 'offset 7 was beyond the end' '/records?offset=0:7'
 }
 
+a_plain_get_does_not_end_at_a_gap() {
+	local status=0
+	start_gateway a b '' '' '' c
+	curl -fsm 120 --noproxy '*' -o body.err "$url/records" || status=$?
+	[[ $status == 18 || $status == 56 ]]
+	grep -q "cut off by 500: $gap" gateway.err
+}
+
 # serve does not know GAP.
 skippable_gaps_changes_nothing() {
 	topic_keys=$'[topic t]\nskippable_gaps = yes\n' start_gateway a b '' '' '' c
@@ -143,6 +151,7 @@ check_together a_report_without_kafka_is_incomplete
 if [ "${WITH_GATEWAY:-}" != no ] && hash curl python3; then
 	check_together a_reader_gets_the_records_before_a_gap_and_then_its_end
 	check_together a_position_in_a_gap_is_valid
+	check_together a_plain_get_does_not_end_at_a_gap
 	check_together skippable_gaps_changes_nothing
 	check_together a_period_that_ends_before_a_gap_is_complete
 	check_together a_stream_names_a_gap_that_appears_later

@@ -105,6 +105,15 @@ http_and_native_clients_share_the_records() {
 	fails grep -E ' (error|warning) gateway|not served' serve.err
 }
 
+a_plain_get_has_all_records() {
+	prepare
+	start_serve --gateway
+	seq -f %0999g 3000 | tee sent | logbroker produce t
+	answers 200 /topics/t/records
+	sort body | cmp - sent
+	stop_serve
+}
+
 # This gateway cannot know that it talks to serve, so it tries PRODUCE version 3 first.
 a_standalone_gateway_appends_each_record_once() {
 	local gateway
@@ -391,6 +400,7 @@ check a_standalone_gateway_appends_each_record_once
 check a_slow_kafka_does_not_count_as_a_stalled_worker
 check a_refused_append_names_its_cause_in_kafka
 check the_ready_line_waits_for_the_gateway
+check a_plain_get_has_all_records
 check the_rules_see_the_http_client
 check the_private_socket_refuses_other_processes
 check a_reload_changes_the_rules_of_both_and_nothing_else
