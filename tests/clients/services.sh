@@ -51,7 +51,7 @@ prepare() {
 expect_answer() {
 	local command
 	command=$(print_display $tutorial 'curl --retry' | sed -n "s/127.0.0.1/$host/; s/^\\$ //p")
-	[ "$(sh -c "$command --retry 0 -sS -m 60 -o answer -w '%{http_code}'")" = "$1" ]
+	[ "$(sh -c "$command --retry 0 --no-fail -sS -m 60 -o answer -w '%{http_code}'")" = "$1" ]
 }
 
 the_view_says_whether_the_order_is_stored() {
