@@ -20,10 +20,10 @@ def print_loss(text: str) -> None:
 
 
 def log_loss(text: str) -> None:
-    """logging.config disables all existing loggers by default, so only a level shows that the program wants silence."""
-    if not log.disabled:
+    """logging.config disables all existing loggers by default, and the root's level is inherited. Neither asks us for silence."""
+    if log.isEnabledFor(logging.WARNING):
         log.warning(text)
-    elif log.getEffectiveLevel() <= logging.WARNING and log.manager.disable < logging.WARNING:
+    elif log.level <= logging.WARNING and log.manager.disable < logging.WARNING:
         print_loss(text)
 
 

@@ -213,3 +213,13 @@ def test_a_disabled_logger_hides_no_lost_records() -> None:
     """).splitlines()
     assert len(warnings) == 3, warnings
     assert "skipped 777" in warnings[0] and "left out: 3" in warnings[1] and "shown/0 is in the future" in warnings[2], warnings
+
+
+def test_the_root_loggers_level_hides_no_lost_records() -> None:
+    warnings = run("""
+        import logging
+        logging.basicConfig(level=logging.ERROR)
+        take_rest()
+        topic._gateway.warn_of_skip(logbroker._answer.Answer("HTTP/1.1 200 OK\\r\\nLogbroker-Skipped: 777\\r\\n", 200))
+    """).splitlines()
+    assert len(warnings) == 1 and "skipped 777" in warnings[0], warnings
