@@ -62,8 +62,8 @@ export interface RangeOptions {
 	/** Where to start, instead of `since`. A missing partition is read from its log start. A position overrides it. */
 	offsets?: Offsets | null | undefined;
 	/**
-	 * A Date, or text as in logbroker(1), such as "5m". The default is the start of the log. For `read`, "now" is the exact end.
-	 * For `follow`, it means that call, and may include about a second before it.
+	 * A Date, or text as in logbroker(1), such as "5m". The default is the start of the log. For `read`, "now" is the exact
+	 * end. For `follow`, it means that call, and may include about a second before it.
 	 */
 	since?: string | Date | undefined;
 	/** The default is all partitions. A follower can have at most 128. */

@@ -153,7 +153,8 @@ def text_gets_the_offset_of_its_own_date(scene: Scene) -> None:
     for text, days in {"Yesterday": -1, "today 0:00": 0, "tomorrow": 1}.items():
         began = datetime.now(UTC)
         midnight = datetime.fromisoformat(find_sent("since", text).pop()) - timedelta(days=days)
-        check(began - timedelta(hours=26) < midnight < datetime.now(UTC) + timedelta(hours=1), f"{text} is {days} days after {midnight}")
+        is_today = began - timedelta(hours=26) < midnight < datetime.now(UTC) + timedelta(hours=1)
+        check(is_today, f"{text} is {days} days after {midnight}")
     for text in "2026-02-30", "24:05", "Mon 2026-01-31", "14":
         topic.read(since=text, timeout=PATIENCE).start("take").fails("Refused", status=400)
 
