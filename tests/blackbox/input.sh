@@ -140,6 +140,20 @@ a_pipe_is_read_to_its_end_after_a_signal() {
 	stop_broker
 }
 
+# The pipe ends because the signal has killed its writer too.
+a_signal_stores_no_part_of_a_whole_input() {
+	start_broker
+	mkfifo pipe
+	logbroker produce --framing none t <pipe 2>produce.err &
+	exec 4>pipe
+	head -c 200000 /dev/zero | tr '\0' x >&4	# exceeds the pipe, so the producer has begun to read
+	kill $!
+	exec 4>&-
+	has_status 7 wait $!
+	has_stored ''
+	stop_broker
+}
+
 # type_into COMMAND...: passes standard input through a terminal.
 type_into() {
 	python3 -c 'import os, subprocess, sys, termios
@@ -201,6 +215,7 @@ check a_number_as_key_is_its_text
 check a_partition_that_is_no_number_is_a_bad_record
 check a_pipe_is_read_to_its_end_after_a_signal 'last\nwords\n' 0 'first last words'
 check a_pipe_is_read_to_its_end_after_a_signal 'last\nwor' 7 'first last'
+check a_signal_stores_no_part_of_a_whole_input
 check a_whole_line_is_stored command 4095
 if command -v python3 >/dev/null; then
 	check a_whole_line_is_stored type_into 4094

@@ -111,6 +111,31 @@ a_report_waits_for_the_flush_of_its_last_record() {
 	stop_broker
 }
 
+# The gateway keeps its connections to the broker. The restart makes the held flush the worker's first.
+a_second_report_on_one_connection_waits_too() {
+	local meeting report
+	start_with_gateway
+	echo early | logbroker produce t/1
+	stop_broker
+	: >broker.err
+	LD_PRELOAD=$badsync BADSYNC_FILE=$PWD/flushes start_with_gateway
+	meeting=$(($(date +%s) + 1))
+	await has_passed $((meeting * 1000))
+	[ "$(read_period curl 0 $meeting)" = early ]
+	set_flushes hold
+	echo unflushed | logbroker produce t/1 &
+	await test -d flushes.held
+	meeting=$(($(date +%s) + 1))
+	await has_passed $((meeting * 1000))
+	read_period curl 0 $meeting >out &
+	report=$!
+	sleep 0.7	# A reader that does not wait ends meanwhile.
+	set_flushes work
+	wait $report
+	[ "$(xargs <out)" = 'early unflushed' ]
+	stop_broker
+}
+
 periods_stay_exact_after_a_restart() {
 	local meeting
 	start_with_gateway
@@ -139,5 +164,6 @@ the_gateway_waits_for_a_second_that_is_about_to_begin() {
 check reports_that_meet_have_each_record_once
 check a_report_waits_for_the_flush_of_its_last_record
 check periods_stay_exact_after_a_restart
+! command -v curl >/dev/null || check a_second_report_on_one_connection_waits_too
 ! command -v curl >/dev/null || check the_gateway_waits_for_a_second_that_is_about_to_begin
 finish
