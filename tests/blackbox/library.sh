@@ -82,7 +82,7 @@ manual=$srcdir/man/liblogbroker.3
 
 manual_has_the_functions() {
 	{ declared logbroker; declared logbroker-event; } | sort >"$tree/declared"
-	sed -n '/^\.Sh SYNOPSIS/,/^\.Sh DESCRIPTION/s/^\.F[no] \(lb_[a-z0-9_]*\).*/\1/p' "$manual" | sort >"$tree/told"
+	sed -n '/^\.Sh FUNCTIONS/,/^\.Sh EXAMPLES/s/^\.Fn \(lb_[a-z0-9_]*\).*/\1/p' "$manual" | sort >"$tree/told"
 	[ -s "$tree/declared" ] && diff "$tree/declared" "$tree/told"
 }
 

@@ -1218,6 +1218,22 @@ START_TEST(producer_flush_that_only_begins)
 }
 END_TEST
 
+/* The refused record has no callback; with _i, it shares its bundle with one that has. */
+START_TEST(producer_flush_returns_a_failure_that_no_callback_got_once)
+{
+	start_with(1, 1000, 29000);
+	fake_change(&fake, &(struct fake_faults){ .produce_error = LB_STORAGE_FAILURE, .produce_error_at = 1 });
+	if (_i == 1)
+		send_one(0, 0, 10);
+	ck_assert_int_eq(lb_topic_send_to(topic, 0, "x", 1, NULL, NULL, &error), LB_OK);
+	ck_assert_int_eq(lb_producer_flush(producer, PATIENCE_MS, &error), LB_STORAGE_FAILURE);
+	ck_assert_int_eq(error.partition, 0);
+	ck_assert_int_eq(lb_producer_flush(producer, PATIENCE_MS, &error), LB_OK);
+	ck_assert_int_eq(lb_producer_close(producer, 0, NULL, &error), LB_STORAGE_FAILURE);
+	fake_stop(&fake);
+}
+END_TEST
+
 /* One bundle in flight that is not answered, one waiting, one open. */
 START_TEST(producer_close_tells_what_was_not_acknowledged)
 {
@@ -1582,6 +1598,7 @@ add_ends(TCase *tcase)
 	tcase_add_test(tcase, producer_callbacks_cannot_wait);
 	tcase_add_loop_test(tcase, producer_that_is_being_closed_accepts_nothing, 0, 2);
 	tcase_add_test(tcase, producer_flush_that_only_begins);
+	tcase_add_loop_test(tcase, producer_flush_returns_a_failure_that_no_callback_got_once, 0, 2);
 	tcase_add_test(tcase, producer_close_tells_what_was_not_acknowledged);
 	tcase_add_loop_test(tcase, producer_free_completes_everything, 0, 2);
 	tcase_add_test(tcase, producer_without_acknowledgements_arrives);

@@ -232,6 +232,32 @@ START_TEST(an_unknown_topic_or_partition_is_the_outcome)
 }
 END_TEST
 
+START_TEST(a_flush_returns_a_failure_that_no_callback_got_once)
+{
+	open_threaded(fake.address, "other");
+	send_small(count_outcome);
+	ck_assert_int_eq(lb_threaded_flush(threaded, LONG_MS, &error), LB_OK);
+	send_small(NULL);
+	ck_assert_int_eq(lb_threaded_flush(threaded, LONG_MS, &error), LB_UNKNOWN_TOPIC_OR_PARTITION);
+	ck_assert_str_eq(error.topic, "other");
+	ck_assert_int_eq(lb_threaded_flush(threaded, LONG_MS, &error), LB_OK);
+	close_threaded(LONG_MS, LB_UNKNOWN_TOPIC_OR_PARTITION);
+}
+END_TEST
+
+/* A program may repeat a flush after LB_TIMED_OUT. */
+START_TEST(a_flush_tells_an_expired_record_from_its_own_timeout)
+{
+	fake_change(&fake, &(struct fake_faults){ .mute = true });
+	options.delivery_timeout_ms = 50;
+	open_threaded(fake.address, "t");
+	send_small(NULL);
+	ck_assert_int_eq(lb_threaded_flush(threaded, LONG_MS, &error), LB_LOST);
+	ck_assert_int_eq(error.code, LB_LOST);
+	close_threaded(0, LB_TIMED_OUT);
+}
+END_TEST
+
 static const struct {
 	struct fake_faults faults;
 	bool close;
@@ -425,6 +451,8 @@ main(void)
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_test(tests, a_record_is_delivered_without_another_call_and_the_thread_then_sleeps);
 	tcase_add_test(tests, records_of_several_threads_arrive_once_and_in_order);
+	tcase_add_test(tests, a_flush_returns_a_failure_that_no_callback_got_once);
+	tcase_add_test(tests, a_flush_tells_an_expired_record_from_its_own_timeout);
 	tcase_add_test(tests, a_sender_that_waits_for_memory_blocks_no_other_call);
 	tcase_add_test(tests, records_wait_for_a_real_broker_that_starts_later);
 	tcase_add_test(tests, without_a_broker_a_record_fails_with_the_cause);

@@ -100,6 +100,18 @@ count(struct lb_producer *producer, struct lb_bundle *bundle)
 		describe_failure(bundle, &producer->first_failure);
 }
 
+static bool
+lacks_callback(const struct lb_bundle *bundle)
+{
+	size_t count = lb_bundle_receivers(bundle);
+
+	for (size_t i = 0; i < count; i++) {
+		if (bundle->receivers[i].done == NULL)
+			return true;
+	}
+	return count == 0;
+}
+
 static void
 tell_next(struct lb_bundle *bundle, const struct lb_error *failure)
 {
@@ -125,6 +137,8 @@ tell(struct lb_producer *producer, struct lb_bundle *bundle)
 
 	if (bundle->told == 0)
 		count(producer, bundle);
+	if (failure != NULL && producer->unreported.code == LB_OK && lacks_callback(bundle))
+		producer->unreported = *failure;
 	while (bundle->told < lb_bundle_receivers(bundle)) {
 		tell_next(bundle, failure);
 		if (lb_source_gone(&producer->source))
@@ -148,6 +162,19 @@ lb_outcome_tell(struct lb_producer *producer)
 		if (!bundle->in_flight)
 			lb_outcome_recycle(producer, bundle);
 	}
+}
+
+enum lb_code
+lb_outcome_report(struct lb_error *unreported, struct lb_error *error)
+{
+	enum lb_code code = unreported->code == LB_TIMED_OUT ? LB_LOST : (enum lb_code)unreported->code;
+
+	if (code != LB_OK && error != NULL) {
+		*error = *unreported;
+		error->code = code;
+	}
+	unreported->code = LB_OK;
+	return code;
 }
 
 void

@@ -24,4 +24,10 @@ void lb_outcome_recycle(struct lb_producer *producer, struct lb_bundle *bundle);
 /* Returns a recycled or a new bundle, or NULL without memory. */
 struct lb_bundle *lb_outcome_take_unused(struct lb_producer *producer);
 
+/*
+ * Moves a failure, if there is one, to the result of a flush. LB_TIMED_OUT becomes LB_LOST, because from a flush it means that
+ * delivery continues.
+ */
+enum lb_code lb_outcome_report(struct lb_error *unreported, struct lb_error *error);
+
 #endif

@@ -386,6 +386,8 @@ lb_producer_flush(struct lb_producer *producer, int timeout_ms, struct lb_error 
 		code = lb_error_set(error, LB_CLOSED, NULL, -1, -1, "the producer was freed in a callback");
 	else if (is_outstanding(producer, number))
 		code = tell_outstanding(producer, timeout_ms, error);
+	else
+		code = lb_outcome_report(&producer->unreported, error);
 	lb_source_leave(&producer->source);
 	return code;
 }

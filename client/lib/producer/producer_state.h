@@ -114,6 +114,7 @@ struct lb_producer {
 	struct lb_pool pool;
 	struct lb_totals totals;
 	struct lb_error first_failure;	/* code 0: everything was acknowledged so far */
+	struct lb_error unreported;	/* the first failure that neither a callback nor a flush has got; code 0: none */
 };
 
 #endif

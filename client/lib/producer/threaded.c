@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "client/lib/error.h"
+#include "client/lib/producer/outcome.h"
 #include "client/lib/producer/threaded_loop.h"
 #include "common/clock.h"
 
@@ -256,6 +257,8 @@ lb_threaded_flush(struct lb_threaded *t, int timeout_ms, struct lb_error *error)
 			code = lb_error_set(error, LB_TIMED_OUT, t->topic_name, -1, -1,
 			    "%.200s: records are outstanding after %d ms; their delivery continues", t->address, timeout_ms);
 	}
+	if (code == LB_OK)
+		code = lb_outcome_report(&t->unreported, error);
 	pthread_mutex_unlock(&t->mutex);
 	return code;
 }

@@ -35,6 +35,8 @@ complete_record(void *context, const struct lb_receipt *receipt, const struct lb
 		t->totals.refused++;
 	else
 		t->totals.not_sent++;
+	if (error != NULL && record->done == NULL && t->unreported.code == LB_OK)
+		t->unreported = *error;
 	if (record->done != NULL) {
 		pthread_mutex_unlock(&t->mutex);
 		record->done(record->context, receipt, error);

@@ -56,6 +56,7 @@ struct lb_threaded {
 	struct lb_pending_queue incoming;
 	size_t held_bytes;
 	struct lb_totals totals;
+	struct lb_error unreported;	/* the first failure that neither a callback nor a flush has got; code 0: none */
 	struct lb_threaded_orders orders;
 
 	/* Used only by the producer's thread. */
