@@ -7,8 +7,8 @@ import (
 	"bytes"
 	"container/list"
 	"context"
+	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"strings"
 	"sync"
@@ -16,10 +16,9 @@ import (
 )
 
 const (
-	// Each parcel waits for a flush, so it may hold what the last one delivered in a second.
-	// The maximum is nginx's default limit.
-	minParcelBytes = 256 << 10
-	maxParcelBytes = 1 << 20
+	parcelBytes = 256 << 10   // A request has one parcel, or several of a backlog.
+	frameBytes  = 8<<20 - 512 // This much fits one request to the broker, with any topic name.
+	proxyBytes  = 1 << 20     // nginx's default limit
 
 	droppedText = "; dropped one record"
 )
@@ -39,18 +38,22 @@ type Producer struct {
 	sender      sync.WaitGroup
 	countLoss   sync.Once
 
-	mu       sync.Mutex
-	changed  chan struct{} // closed and replaced when a waiting call may continue
-	waiting  list.List     // of *waitingSend, in order of arrival
-	queue    []*parcel     // the parcels that are not being sent yet
-	bytes    int           // the size of all unsettled records; the sender runs while there are any
-	limit    int           // the size up to which a parcel takes records
-	accepted int64         // records
-	settled  int64         // records that are acknowledged or dropped
-	problem  *Error        // why the current batch is not acknowledged yet
-	refusal  *Error        // why records were dropped since the last Flush
-	dropped  int
-	closed   bool
+	// Only the sender uses these.
+	maxRequestBytes int
+	bytesPerSecond  float64 // of the last request; 0 after a failure
+
+	mu           sync.Mutex
+	changed      chan struct{} // closed and replaced when a waiting call may continue
+	waiting      list.List     // of *waitingSend, in order of arrival
+	queue        []*parcel     // the unsettled records
+	bytes        int           // their size; the sender runs while there are any
+	accepted     int64         // records
+	settled      int64         // records that are acknowledged or dropped
+	acknowledged time.Time     // of the last request
+	problem      *Error        // why the current batch is not acknowledged yet
+	refusal      *Error        // why records were dropped since the last Flush
+	dropped      int
+	closed       bool
 }
 
 // A waitingSend is a call of Send that waits for room in the buffer.
@@ -62,7 +65,9 @@ type waitingSend struct {
 
 // A parcel has the records of consecutive calls of Send. One request cannot mix records with and without keys.
 type parcel struct {
-	plain, keyed frames
+	plain, keyed frames // empty once they are delivered
+	count, size  int
+	taken        bool // the sender owns the frames
 }
 
 // frames is the body of a request.
@@ -71,7 +76,12 @@ type frames struct {
 	starts []int // where each record, or its key, begins
 }
 
-func (p *parcel) size() int { return len(p.plain.body) + len(p.keyed.body) }
+func (p *parcel) part(keyed bool) *frames {
+	if keyed {
+		return &p.keyed
+	}
+	return &p.plain
+}
 
 // NewProducer returns a Producer. It does no I/O.
 //
@@ -86,14 +96,18 @@ func (t *Topic) NewProducer(opts ...Option) (*Producer, error) {
 		ack:         o.ack,
 		bufferBytes: o.bufferBytes,
 		changed:     make(chan struct{}),
-		limit:       minParcelBytes,
+	}
+	p.maxRequestBytes = o.bufferBytes / 2 // The other half of the buffer fills meanwhile.
+	if p.maxRequestBytes > frameBytes {
+		p.maxRequestBytes = frameBytes
 	}
 	p.ctx, p.giveUp = context.WithCancel(context.Background())
 	return p, nil
 }
 
 // Send queues a copy of a record. Only Flush and Close confirm that it is stored. If the buffer stays full until the end of
-// ctx, Send returns ErrUnavailable, and the record is not queued. Calls that wait are served in order.
+// ctx, Send returns ErrUnavailable, and the record is not queued. Calls that wait are served in order. It returns ErrRefused
+// for a record of about 8 MiB or more.
 //
 // It takes the option WithKey.
 func (p *Producer) Send(ctx context.Context, record []byte, opts ...Option) error {
@@ -103,6 +117,10 @@ func (p *Producer) Send(ctx context.Context, record []byte, opts ...Option) erro
 	}
 	if err := checkRecord(record, o.key); err != nil {
 		return err
+	}
+	if len(record) > frameBytes {
+		return refusal(http.StatusRequestEntityTooLarge, "%s: the record has %d bytes, but a producer takes at most %d",
+			p.gateway.name, len(record), frameBytes)
 	}
 	size := 4 + len(record)
 	if o.key != nil {
@@ -170,14 +188,16 @@ func (p *Producer) Flush(ctx context.Context) error {
 }
 
 // Close is like Flush, but then gives up the records that are left, and counts them in a warning. It waits up to one more
-// second for a blocked logger. Later calls of Send return ErrClosed.
+// second for a blocked logger. Later calls of Send return ErrClosed. If ctx has no deadline, it gives up after 5 seconds without
+// an acknowledgement.
 //
 // Close needs a live context, such as context.Background(). With one that a signal has ended, it gives up at once.
 func (p *Producer) Close(ctx context.Context) error {
 	p.update(func() { p.closed = true })
-	err := p.Flush(ctx)
-	p.update(func() { p.giveUp(); p.queue = nil })
+	err := p.flushPatiently(ctx)
+	p.update(p.giveUp)
 	p.sender.Wait()
+	p.update(func() { p.queue = nil })
 	p.gateway.close()
 	p.countLoss.Do(func() { // The sender has ended, so the counts are final.
 		if lost, name := p.accepted-p.settled, p.gateway.name; lost > 0 {
@@ -189,6 +209,24 @@ func (p *Producer) Close(ctx context.Context) error {
 		}
 	})
 	p.gateway.warnings.flush()
+	return err
+}
+
+// flushPatiently repeats a Flush that has met the default timeout, as long as acknowledgements arrive.
+func (p *Producer) flushPatiently(ctx context.Context) error {
+	_, hasDeadline := ctx.Deadline()
+	err := p.Flush(ctx)
+	for !hasDeadline && errors.Is(err, ErrOutcomeUnknown) && ctx.Err() == nil && p.ctx.Err() == nil {
+		p.mu.Lock()
+		deadline := p.acknowledged.Add(defaultTimeout)
+		p.mu.Unlock()
+		if time.Until(deadline) <= 0 {
+			break
+		}
+		rest, cancel := context.WithDeadline(ctx, deadline)
+		err = p.Flush(rest)
+		cancel()
+	}
 	return err
 }
 
@@ -244,14 +282,13 @@ func (p *Producer) reason() string {
 
 // enqueue adds a record that takes size bytes in a request. The caller holds p.mu.
 func (p *Producer) enqueue(record, key []byte, size int) {
-	if len(p.queue) == 0 || p.queue[len(p.queue)-1].size()+size > p.limit {
+	if n := len(p.queue); n == 0 || p.queue[n-1].taken || p.queue[n-1].size+size > parcelBytes {
 		p.queue = append(p.queue, &parcel{})
 	}
 	last := p.queue[len(p.queue)-1]
-	to := &last.plain
-	if key != nil {
-		to = &last.keyed
-	}
+	last.count++
+	last.size += size
+	to := last.part(key != nil)
 	to.starts = append(to.starts, len(to.body))
 	if key != nil {
 		to.body = appendFrame(to.body, key)
@@ -265,48 +302,95 @@ func (p *Producer) enqueue(record, key []byte, size int) {
 	p.accepted++
 }
 
-// run sends one parcel at a time, which keeps the order. The next parcel fills meanwhile. Unlike in Python, none waits for
+// run sends one request at a time, which keeps the order. The next parcels fill meanwhile. Unlike in Python, none waits for
 // more records, because sending does not hold up the program.
 func (p *Producer) run() {
 	defer p.sender.Done()
-	for more := true; more; {
-		next := p.dequeue()
-		began := time.Now()
-		if next == nil || !p.deliver(false, next.plain) || !p.deliver(true, next.keyed) {
-			return
+	for more := true; more && p.ctx.Err() == nil; {
+		parcels := p.takeParcels()
+		keyed := len(parcels[0].plain.starts) == 0
+		var done bool
+		if len(parcels) == 1 {
+			done = p.deliver(keyed, *parcels[0].part(keyed))
+		} else {
+			done = p.tryTogether(keyed, parcels)
 		}
-		bytesPerSecond := float64(next.size()) / time.Since(began).Seconds()
-		p.update(func() {
-			p.limit = int(math.Min(math.Max(bytesPerSecond, minParcelBytes), maxParcelBytes))
-			p.bytes -= next.size()
-			p.settled += int64(len(next.plain.starts) + len(next.keyed.starts))
-			more = p.bytes > 0
-		})
+		if done {
+			p.update(func() {
+				p.settle(keyed, parcels)
+				more = p.bytes > 0
+			})
+		}
 	}
 }
 
-// dequeue returns nil if Close has given up.
-func (p *Producer) dequeue() *parcel {
+// takeParcels returns the next request's parcels. Each request waits for a flush, so it takes about as much as the last one
+// delivered in a second.
+func (p *Producer) takeParcels() (parcels []*parcel) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.queue) == 0 {
-		return nil
+	size := 0
+	for _, next := range p.queue {
+		if size > 0 && (float64(size) >= p.bytesPerSecond || size+next.size > p.maxRequestBytes) {
+			break
+		}
+		next.taken = true
+		parcels = append(parcels, next)
+		size += next.size
 	}
-	next := p.queue[0]
-	p.queue[0], p.queue = nil, p.queue[1:]
-	return next
+	return parcels
+}
+
+// settle removes the records of a request that is done. The caller holds p.mu.
+func (p *Producer) settle(keyed bool, parcels []*parcel) {
+	for _, done := range parcels {
+		*done.part(keyed) = frames{}
+	}
+	for len(p.queue) > 0 && len(p.queue[0].plain.starts)+len(p.queue[0].keyed.starts) == 0 {
+		p.bytes -= p.queue[0].size
+		p.settled += int64(p.queue[0].count)
+		p.queue[0], p.queue = nil, p.queue[1:]
+	}
+}
+
+// tryTogether makes one attempt. The size may be the cause of a failure, so the retry has only the first parcel.
+func (p *Producer) tryTogether(keyed bool, parcels []*parcel) bool {
+	bodies := make([][]byte, len(parcels))
+	for i, next := range parcels {
+		bodies[i] = next.part(keyed).body
+	}
+	body := bytes.Join(bodies, nil)
+	began := time.Now()
+	_, err := p.gateway.attempt(p.ctx, request{target: appendTarget(keyed, p.ack), body: body})
+	if err == nil {
+		p.noteAcknowledgement(len(body), began)
+		return true
+	}
+	if err.Status == http.StatusRequestEntityTooLarge && len(body) > proxyBytes {
+		if p.maxRequestBytes = len(body) / 2; p.maxRequestBytes < proxyBytes {
+			p.maxRequestBytes = proxyBytes
+		}
+	}
+	p.bytesPerSecond = 0
+	return false
+}
+
+func (p *Producer) noteAcknowledgement(size int, began time.Time) {
+	p.bytesPerSecond = float64(size) / time.Since(began).Seconds()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.acknowledged = time.Now()
+	p.problem = nil
 }
 
 // deliver returns true when each record is acknowledged or dropped, and false if Close has given up.
 func (p *Producer) deliver(keyed bool, f frames) bool {
-	if len(f.starts) == 0 {
-		return true
-	}
+	began := time.Now()
 	r := request{target: appendTarget(keyed, p.ack), body: f.body[f.starts[0]:]}
 	_, err := p.gateway.insist(p.ctx, r, p.noteProblem)
 	switch half := len(f.starts) / 2; {
 	case err == nil:
-		p.update(func() { p.problem = nil })
+		p.noteAcknowledgement(len(r.body), began)
 	case err.Status != http.StatusRequestEntityTooLarge:
 		return false
 	case half > 0:

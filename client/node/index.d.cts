@@ -214,9 +214,12 @@ export interface Follower extends AsyncIterable<Batch> {
 	[Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Sends records in the background, at least once. A program that ends without `close` first delivers for up to 5 s. */
+/** Sends records in the background, at least once. The program's end waits like `close`, and sets exit code 1 after a loss. */
 export interface Producer {
-	/** Resolves when the record is queued. If the buffer stays full, it rejects with Unavailable and queues nothing. */
+	/**
+	 * Resolves when the record is queued. If the buffer stays full, it rejects with Unavailable and queues nothing.
+	 * It rejects with Refused for a record of about 8 MiB or more.
+	 */
 	send(record: Data, options?: SendOptions): Promise<void>;
 
 	/**
@@ -225,7 +228,7 @@ export interface Producer {
 	 */
 	flush(options?: WaitOptions): Promise<void>;
 
-	/** Flushes, and gives up the records that are left. A warning counts them. */
+	/** Flushes, and gives up the records that are left: at `timeout`, or else after 5 s without an acknowledgement. */
 	close(options?: WaitOptions): Promise<void>;
 	[Symbol.asyncDispose](): Promise<void>;
 }

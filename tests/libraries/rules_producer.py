@@ -2,10 +2,11 @@
 
 import re
 import signal
+import threading
 import time
 
-from drivers import PATIENCE, SLACK
-from proxy import NOT_STORED, Request, answer, forward, hang_up, store_and
+from drivers import PATIENCE, SLACK, Handle
+from proxy import NOT_STORED, Request, Step, answer, forward, forward_after, hang_up, store_and
 from scene import BOTH, WITH_PRODUCER, Scene, check, make_records, rule, same, until
 
 DELIVERING_AT_EXIT = ("python", "node")
@@ -45,35 +46,53 @@ def records_arrive_without_a_flush(scene: Scene) -> None:
     scene.holds("a", "b")
 
 
-def find_largest_batch(scene: Scene, buffer_bytes: int, count: int) -> int:
-    """Sends records of 1,000 bytes through the proxy, and returns the size of the largest request."""
-    producer, records = scene.proxied.producer(buffer_bytes=buffer_bytes), make_records(count, 1000)
-    producer.do("send", records=records, timeout=PATIENCE)
-    producer.do("close", timeout=PATIENCE)
-    same([text for _, _, text in scene.log()], records, "the log")
-    return max(request.size for request in scene.proxy.requests)
+def queue_backlog(scene: Scene, records: list[str], step: Step, keyed: int = 0) -> Handle:
+    """Queues the records, with a key for the last `keyed` of each 100, before the proxy treats each request with `step`."""
+    is_queued = threading.Event()
+    scene.proxy.script = [forward_after(is_queued)]
+    scene.proxy.otherwise = step
+    producer = scene.proxied.producer()
+    for start in range(0, len(records), 100):
+        producer.do("send", records=records[start:start + 100 - keyed])
+        producer.do("send", records=records[start + 100 - keyed:start + 100], keys=["k"] * keyed)
+    is_queued.set()
+    return producer
+
+
+def forward_slowly(request: Request) -> None:
+    time.sleep(1)
+    forward(request)
 
 
 @rule(18, languages=WITH_PRODUCER, partitions=1)
-def batches_grow_to_a_mebibyte_while_the_answers_are_quick(scene: Scene) -> None:
-    def forward_after_a_flush(request: Request) -> None:
-        time.sleep(0.1)
-        forward(request)
-
-    scene.proxy.otherwise = forward_after_a_flush
-    size = find_largest_batch(scene, 2_000_000, 4500)  # the mock of Kafka keeps only 5 MB
-    check(256 << 10 < size <= 1 << 20, f"the largest request has {size} bytes")
+def requests_grow_with_the_backlog_up_to_half_the_buffer(scene: Scene) -> None:
+    records = make_records(4800, 1000)  # the mock of Kafka keeps only 5 MB
+    queue_backlog(scene, records, forward).do("close")
+    same([text for _, _, text in scene.log()], records, "the log")
+    size = max(request.size for request in scene.proxy.requests)
+    check(1 << 20 < size <= 4 << 20, f"the largest request has {size} bytes")
 
 
 @rule(18, languages=WITH_PRODUCER, partitions=1, seconds=5)
-def batches_stay_small_on_a_slow_link(scene: Scene) -> None:
-    def forward_slowly(request: Request) -> None:
-        time.sleep(1)
-        forward(request)
-
+def requests_stay_small_on_a_slow_link(scene: Scene) -> None:
     scene.proxy.otherwise = forward_slowly
-    size = find_largest_batch(scene, 600_000, 850)
+    producer, records = scene.proxied.producer(), make_records(850, 1000)
+    producer.do("send", records=records)
+    producer.do("close")
+    same([text for _, _, text in scene.log()], records, "the log")
+    size = max(request.size for request in scene.proxy.requests)
     check(size <= 256 << 10, f"the largest request has {size} bytes")
+
+
+@rule(18, languages=WITH_PRODUCER, partitions=1)
+def a_backlog_passes_a_proxy_that_hangs_up_on_large_requests(scene: Scene) -> None:
+    records = make_records(3000, 1000)
+    queue_backlog(scene, records, lambda request: (hang_up if request.size > 300_000 else forward)(request), keyed=70).do("close")
+    log = [text for _, _, text in scene.log()]
+    same(sorted(log), records, "the log")
+    for has_key in False, True:
+        part = [text for text in log if (int(text[1:7]) % 100 >= 30) == has_key]
+        same(part, sorted(part), "the order")
 
 
 @rule(19, languages=WITH_PRODUCER, ways=BOTH, seconds=3)
@@ -147,6 +166,65 @@ def a_batch_is_halved_until_a_proxy_takes_it(scene: Scene) -> None:
     same([text for _, _, text in scene.log()], records, "the log")
 
 
+@rule(21, languages=WITH_PRODUCER, partitions=1)
+def requests_stay_below_the_default_limit_of_nginx_once_it_is_met(scene: Scene) -> None:
+    records = make_records(4800, 1000)
+    queue_backlog(scene, records, lambda request: (answer(413) if request.size > 1 << 20 else forward)(request)).do("close")
+    same([text for _, _, text in scene.log()], records, "the log")
+    refused = sum(request.size > 1 << 20 for request in scene.proxy.requests)
+    check(refused <= 2, f"{refused} requests were too large")
+
+
+@rule(21, languages=WITH_PRODUCER, partitions=1)
+def send_refuses_a_record_that_no_broker_takes(scene: Scene) -> None:
+    producer = scene.proxied.producer()
+    producer.start("send", records=["x" * (8 << 20)]).fails("Refused", status=413, saying="at most 8388096")
+    producer.do("send", records=["a"])
+    producer.do("close")
+    same(len(scene.proxy.requests), 1, "the number of requests")
+    scene.holds("a")
+
+
+@rule(22, languages=("node",))
+def a_dropped_record_that_no_flush_has_reported_fails_the_exit(scene: Scene) -> None:
+    scene.proxy.otherwise = answer(413)
+    for flushes in True, False:
+        driver = scene.start_driver()
+        producer = scene.open(scene.proxy.origin, driver=driver).producer()
+        producer.do("send", records=["a"])
+        if flushes:
+            producer.start("flush", timeout=PATIENCE).fails("Refused")
+        same(driver.end_input(), 0 if flushes else 1, "the driver's status")
+
+
+@rule(20, languages=WITH_PRODUCER, partitions=1, seconds=8)
+def close_without_a_timeout_waits_while_acknowledgements_arrive(scene: Scene) -> None:
+    records = make_records(2100, 1000)
+    scene.proxy.otherwise = forward_slowly
+    producer = scene.proxied.producer()
+    producer.do("send", records=records)
+    producer.start("close").result()
+    scene.holds(*records)
+
+
+@rule(20, languages=WITH_PRODUCER, seconds=7)
+def close_without_a_timeout_gives_up_five_seconds_after_the_last_acknowledgement(scene: Scene) -> None:
+    scene.proxy.script = [forward_slowly]
+    scene.proxy.otherwise = answer(503, NOT_STORED)
+    producer = scene.proxied.producer()
+    producer.do("send", records=make_records(300, 1000))
+    producer.start("close").times_out(7, "OutcomeUnknown", saying="the proxy's reason")
+
+
+@rule(22, languages=DELIVERING_AT_EXIT, partitions=1, seconds=8)
+def the_exit_waits_while_acknowledgements_arrive(scene: Scene) -> None:
+    records = make_records(2100, 1000)
+    scene.proxy.otherwise = forward_slowly
+    scene.proxied.producer().do("send", records=records)
+    same(scene.driver.end_input(), 0, "the driver's status")
+    scene.holds(*records)
+
+
 @rule(22, languages=DELIVERING_AT_EXIT, ways=BOTH)
 def a_program_that_ends_without_close_delivers_first(scene: Scene) -> None:
     scene.relay.hold_at(lambda _: True, upstream=True)
@@ -165,10 +243,14 @@ def after_five_seconds_it_ends_and_counts_the_loss(scene: Scene) -> None:
     scene.relay.close()
     scene.topic.producer().do("send", records=make_records(137))
     began = time.monotonic()
-    scene.driver.end_input()
+    status = scene.driver.end_input()
     seconds = time.monotonic() - began
     check(4 < seconds < 5 + SLACK, f"the program ended after {seconds:.1f} s")
     check(re.search(r"\b137\b", scene.stderr()), "standard error does not count the 137 records")
+    if scene.language == "node":
+        same(status, 1, "the driver's status")
+    else:
+        check("logbroker: error: the program ends" in scene.stderr(), "standard error has no error")
 
 
 @rule(24, languages=WITH_PRODUCER)

@@ -216,5 +216,6 @@ def a_close_that_fails_counts_the_loss_once(scene: Scene) -> None:
 def the_end_of_the_program_counts_the_loss_once(scene: Scene) -> None:
     queue_in_outage(scene)
     scene.driver.end_input()
-    same([line for line in list_lines(scene) if line != f"WARN {RETRYING}"],
-         ["WARN the program ends: NAME: 503 the proxy's reason; records not acknowledged: 137"], "standard error")
+    loss = "the program ends: NAME: 503 the proxy's reason; records not acknowledged: 137"
+    error = [f"logbroker: error: {loss}"] if scene.language == "python" else []
+    same([line for line in list_lines(scene) if line != f"WARN {RETRYING}"], [*error, f"WARN {loss}"], "standard error")

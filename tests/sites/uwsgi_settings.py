@@ -1,4 +1,4 @@
-"""Runs a producer in uWSGI. With each setting, it either warns, or stores its records at once and lets uWSGI stop."""
+"""Runs a producer in uWSGI. With each setting, it stores its records at once and lets uWSGI stop."""
 
 import os
 import signal
@@ -13,20 +13,20 @@ from case import Broker, is_listening, require
 
 PORT = 8010
 UWSGI = f"uwsgi_python3 --master --http-socket 127.0.0.1:{PORT} --module uwsgi_site"
-ADVICE = "--enable-threads --lazy-apps"
 
 
 class Setting(NamedTuple):
     options: str
     sends_at_import: bool
-    warning: str = ""
 
 
 SETTINGS = {
-    "default": Setting("", False, "runs without threads"),
+    "default": Setting("", False),
     "threads": Setting("--enable-threads", False),
-    "early-send": Setting("", True, "may hang at its stop"),  # Without threads, the record surely waits until the fork.
-    "advised": Setting(ADVICE, True),
+    "early-send": Setting("", True),
+    "early-send-threads": Setting("--enable-threads", True),
+    "lazy": Setting("--lazy-apps", True),
+    "lazy-threads": Setting("--enable-threads --lazy-apps", True),
 }
 
 
@@ -46,18 +46,17 @@ def find_faults(broker: Broker, name: str, setting: Setting) -> Iterator[str]:
     try:
         require(lambda: is_listening(PORT), f"the start of uWSGI ({name})")
         visit(name)
-        if not setting.warning:
-            require(lambda: records <= {data for _, data in broker.read("events")}, f"the records of uWSGI ({name})")
-            server.send_signal(signal.SIGINT)
-            require(lambda: server.poll() is not None, f"the stop of uWSGI ({name})")
+        require(lambda: records <= {data for _, data in broker.read("events")}, f"the records of uWSGI ({name})")
+        server.send_signal(signal.SIGINT)
+        require(lambda: server.poll() is not None, f"the stop of uWSGI ({name})")
     finally:
         with suppress(ProcessLookupError):
             os.killpg(server.pid, signal.SIGKILL)
         server.wait()
     require(lambda: not is_listening(PORT), f"the end of uWSGI's worker ({name})")
     output = Path("uwsgi.err").read_text()
-    if setting.warning not in output or (ADVICE in output) != bool(setting.warning):
-        yield f"expected {setting.warning or 'no warning'!r} in:\n{output}"
+    if "logbroker:" in output or "Traceback" in output or "NO MERCY" in output:  # uWSGI kills a worker that does not stop.
+        yield f"uWSGI wrote:\n{output}"
 
 
 def check_uwsgi(broker: Broker) -> dict[str, list[str]]:

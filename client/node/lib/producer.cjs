@@ -1,4 +1,4 @@
-// Queues records, and delivers them in the background. One batch is in flight at a time, so each key keeps its order.
+// Queues records, and delivers them in the background. One request is in flight at a time, so each key keeps its order.
 "use strict";
 const { clearTimeout, now, setTimeout } = require("./clock.cjs");
 const { Deadline } = require("./deadline.cjs");
@@ -7,11 +7,11 @@ const { checkInteger, encodeAck, frameKey, frameRecord, unpool } = require("./en
 const { LogbrokerError, OutcomeUnknown, Refused, Unavailable, describe, isExiting } = require("./errors.cjs");
 const { checkOptions } = require("./options.cjs");
 
-// Each batch waits for a flush, so it may hold what the last one delivered in a second. The maximum is nginx's default limit.
-const MIN_BATCH_BYTES = 256 << 10;
-const MAX_BATCH_BYTES = 1 << 20;
+const BATCH_BYTES = 256 << 10; // A request has one batch, or several of a backlog.
+const FRAME_BYTES = (8 << 20) - 512; // This much fits one request to the broker, with any topic name.
+const PROXY_BYTES = 1 << 20; // nginx's default limit
 const LINGER_MS = 5; // More records can join a batch in this time.
-const EXIT_MS = 5000;
+const PATIENCE_MS = 5000; // The exit, and close without a timeout, wait this long for each acknowledgement.
 const DROPPED = "; dropped one record";
 
 /**
@@ -20,7 +20,7 @@ const DROPPED = "; dropped one record";
  * @typedef {{ first: number, size: number, isTaken: boolean, len32: Body, pairs: Body }} Batch
  */
 
-/** The records of one request, in a buffer of their own. */
+/** The records of a batch that have one framing, in a buffer of their own. */
 class Body {
 	bytes = Buffer.alloc(0);
 	/** Record i lies between bounds i and i + 1. */
@@ -29,9 +29,13 @@ class Body {
 	/** @param {Buffer} record */
 	push(record) {
 		const start = this.bounds[this.bounds.length - 1], end = start + record.length;
-		if (end > this.bytes.length) this.bytes = unpool(this.bytes, Math.max(end, Math.min(2 * start, MAX_BATCH_BYTES)));
+		if (end > this.bytes.length) this.bytes = unpool(this.bytes, Math.max(end, Math.min(2 * start, BATCH_BYTES)));
 		this.bytes.set(record, start);
 		this.bounds.push(end);
+	}
+
+	get count() {
+		return this.bounds.length - 1;
 	}
 }
 
@@ -39,6 +43,13 @@ class Body {
 const isTooLarge = (error) => error instanceof Refused && error.status === 413;
 /** @param {LogbrokerError} error */
 const markClosed = (error) => Object.assign(error, { code: "PRODUCER_CLOSED" });
+
+/** @type {Set<Producer>} These have dropped a record, and no flush has reported that yet. */
+const unreported = new Set();
+
+function failExit() {
+	process.exitCode ||= 1;
+}
 
 class Producer {
 	/** @type {Set<Producer>} The producers that have records share the listeners for the end of the program. */
@@ -50,7 +61,10 @@ class Producer {
 	#ack;
 	#expectsKeys;
 	#bufferBytes;
-	#batchBytes = MIN_BATCH_BYTES;
+	#maxRequestBytes;
+	/** The rate of the last request, or 0 after a failure. */
+	#bytesPerSecond = 0;
+	#acknowledgedAt = -Infinity;
 	/** @type {Batch[]} */
 	#batches = [];
 	#queuedBytes = 0;
@@ -77,6 +91,7 @@ class Producer {
 		this.#ack = encodeAck(ack);
 		this.#expectsKeys = key !== undefined;
 		this.#bufferBytes = checkInteger("bufferBytes", bufferBytes, 1);
+		this.#maxRequestBytes = Math.min(bufferBytes / 2, FRAME_BYTES); // The other half of the buffer fills meanwhile.
 	}
 
 	/** @param {Data} record @param {SendOptions} options */
@@ -85,6 +100,7 @@ class Producer {
 		if (this.#expectsKeys && key === undefined) throw new TypeError('producer has no option "key"; give it to send');
 		const deadline = new Deadline({ timeout, signal });
 		let bytes = key === undefined ? frameRecord(record) : Buffer.concat([frameKey(key), frameRecord(record)]);
+		if (bytes.length > FRAME_BYTES) this.#checkSize(Buffer.byteLength(record));
 		if (this.#isClosed) throw markClosed(new LogbrokerError(`${this.#gateway.name}: the producer is closed`));
 		this.#gateway.throwIfAborted(signal);
 		const mustWait = this.#blocked.size > 0 || !this.#hasRoom(bytes);
@@ -104,7 +120,7 @@ class Producer {
 	async close(options = {}) {
 		const deadline = new Deadline(checkOptions("close", options, this.#ack !== ""));
 		this.#isClosed = true;
-		await this.#flush(deadline).finally(() => {
+		await this.#flush(deadline, options?.timeout === undefined).finally(() => {
 			const { name } = this.#gateway;
 			const cause = this.#problem?.message.replace(`${name}: `, "")
 				?? describe(options?.signal?.reason ?? "timed out");
@@ -116,20 +132,36 @@ class Producer {
 		return this.close();
 	}
 
-	/** @param {Deadline} deadline */
-	async #flush(deadline) {
+	/** @param {number} size */
+	#checkSize(size) {
+		if (size <= FRAME_BYTES) return;
+		const { name } = this.#gateway;
+		throw new Refused(`${name}: the record has ${size} bytes, but a producer takes at most ${FRAME_BYTES}`, 413);
+	}
+
+	/** The milliseconds until the last acknowledgement is too old. */
+	get #patienceLeft() {
+		return this.#acknowledgedAt + PATIENCE_MS - now();
+	}
+
+	/** @param {Deadline} deadline @param {boolean} isPatient Each acknowledgement extends the deadline. */
+	async #flush(deadline, isPatient = false) {
 		const number = this.#lastNumber;
-		let wake = () => {}, cause;
-		if (!this.#isDelivered(number) && !this.#background.isAborted) {
+		let wake = () => {}, cause, ms = deadline.left;
+		while (!this.#isDelivered(number) && !this.#background.isAborted) {
 			this.#endLinger();
-			await deadline.race(new Promise((resolve) => this.#flushes.set(wake = () => resolve(null), number)))
+			await deadline.race(new Promise((resolve) => this.#flushes.set(wake = () => resolve(null), number)), ms)
 				.catch((error) => { cause = error; });
 			this.#flushes.delete(wake);
+			ms = this.#patienceLeft;
+			if (!isPatient || ms <= 0 || deadline.isAborted) break;
 		}
 		if (!this.#isDelivered(number)) throw new OutcomeUnknown(this.#describeBacklog(), { cause });
 		if (this.#dropped) {
 			const { refusal, count } = this.#dropped;
 			this.#dropped = undefined;
+			unreported.delete(this);
+			if (unreported.size === 0) process.off("exit", failExit);
 			throw new Refused(`${refusal.message}; records dropped: ${count}`, refusal.status);
 		}
 	}
@@ -178,7 +210,7 @@ class Producer {
 	/** @param {Entry} entry */
 	#queue({ number, framing, bytes }) {
 		let batch = this.#batches.at(-1);
-		if (!batch || batch.isTaken || batch.size + bytes.length > this.#batchBytes) {
+		if (!batch || batch.isTaken || batch.size + bytes.length > BATCH_BYTES) {
 			batch = { first: number, size: 0, isTaken: false, len32: new Body(), pairs: new Body() };
 			this.#batches.push(batch);
 		}
@@ -192,11 +224,16 @@ class Producer {
 	}
 
 	/** Background delivery does not keep a program alive. When the program would exit, this timer delays the exit. */
-	#delayExit() {
-		this.#exitTimer ??= setTimeout(() => this.#giveUpAtExit(), EXIT_MS);
+	#delayExit(ms = PATIENCE_MS) {
+		this.#exitTimer ??= setTimeout(() => {
+			this.#exitTimer = undefined;
+			if (this.#patienceLeft > 0) this.#delayExit(this.#patienceLeft);
+			else this.#giveUpAtExit();
+		}, ms);
 	}
 
 	#giveUpAtExit() {
+		if (this.#queuedRecords > 0 && !this.#background.isAborted) failExit();
 		this.#giveUp(`the program ends: ${this.#describeBacklog()}`);
 	}
 
@@ -205,7 +242,7 @@ class Producer {
 		if (Producer.#running.size === 0) process.on("beforeExit", Producer.#onBeforeExit).on("exit", Producer.#onExit);
 		Producer.#running.add(this);
 		try {
-			while (this.#batches.length > 0) await this.#deliverBatch(this.#batches[0]);
+			while (this.#batches.length > 0) await this.#deliverNext();
 		} catch (error) {
 			if (!this.#background.isAborted) throw error;
 		} finally {
@@ -217,24 +254,71 @@ class Producer {
 		}
 	}
 
-	/** @param {Batch} batch */
-	async #deliverBatch(batch) {
-		if (this.#batches.length === 1 && this.#flushes.size === 0 && this.#blocked.size === 0) {
+	/** Delivers the records of one framing, because a request cannot mix records with and without keys. */
+	async #deliverNext() {
+		const [first] = this.#batches;
+		if (this.#batches.length === 1 && !first.isTaken && this.#flushes.size === 0 && this.#blocked.size === 0) {
 			await new Promise((resolve) => {
 				this.#endLinger = () => resolve(null);
 				setTimeout(resolve, LINGER_MS).unref();
 			});
 		}
-		batch.isTaken = true;
-		const began = now();
-		await this.#deliver("len32", batch.len32);
-		await this.#deliver("pairs", batch.pairs);
-		const bytesPerSecond = 1000 * batch.size / (now() - began);
-		this.#batchBytes = Math.min(Math.max(bytesPerSecond, MIN_BATCH_BYTES), MAX_BATCH_BYTES);
-		this.#batches.shift();
-		this.#queuedBytes -= batch.size;
+		const batches = this.#takeBatches();
+		const framing = first.len32.count > 0 ? "len32" : "pairs";
+		if (batches.length === 1) await this.#deliver(framing, first[framing]);
+		else if (!await this.#tryTogether(framing, batches.map((batch) => batch[framing]))) return;
+		for (const batch of batches) batch[framing] = new Body();
+		while (this.#batches[0]?.len32.count === 0 && this.#batches[0].pairs.count === 0) {
+			this.#queuedBytes -= this.#batches[0].size;
+			this.#batches.shift();
+		}
 		this.#admitBlocked();
 		for (const [wake, number] of this.#flushes) if (this.#isDelivered(number)) wake();
+	}
+
+	/** Each request waits for a flush, so it takes about as much as the last one delivered in a second. */
+	#takeBatches() {
+		const taken = [];
+		let size = 0;
+		for (const batch of this.#batches) {
+			if (size > 0 && (size >= this.#bytesPerSecond || size + batch.size > this.#maxRequestBytes)) break;
+			batch.isTaken = true;
+			taken.push(batch);
+			size += batch.size;
+		}
+		return taken;
+	}
+
+	/**
+	 * Makes one attempt. The size may be the cause of a failure, so the retry has only the first batch.
+	 * @param {string} framing @param {Body[]} bodies
+	 */
+	async #tryTogether(framing, bodies) {
+		const body = Buffer.concat(bodies.map(({ bytes, bounds, count }) => bytes.subarray(0, bounds[count])));
+		const began = now();
+		try {
+			await this.#post(framing, body);
+		} catch (error) {
+			if (!(error instanceof LogbrokerError) || this.#background.isAborted) throw error;
+			if (isTooLarge(error))
+				this.#maxRequestBytes = Math.min(this.#maxRequestBytes, Math.max(body.length / 2, PROXY_BYTES));
+			this.#bytesPerSecond = 0;
+			return false;
+		}
+		this.#noteAcknowledgement(body.length, began);
+		for (const { count } of bodies) this.#queuedRecords -= count;
+		return true;
+	}
+
+	/** @param {string} framing @param {Buffer} body */
+	#post(framing, body) {
+		return this.#gateway.attempt(`?framing=${framing}${this.#ack}`, body, this.#background);
+	}
+
+	/** @param {number} size @param {number} began */
+	#noteAcknowledgement(size, began) {
+		this.#acknowledgedAt = now();
+		this.#bytesPerSecond = 1000 * size / (this.#acknowledgedAt - began);
 	}
 
 	/**
@@ -243,14 +327,14 @@ class Producer {
 	 */
 	async #deliver(framing, { bytes, bounds }) {
 		const count = bounds.length - 1, half = count >> 1;
-		if (count === 0) return;
 		const body = bytes.subarray(bounds[0], bounds[count]);
-		const post = () => this.#gateway.attempt(`?framing=${framing}${this.#ack}`, body, this.#background);
+		const began = now();
 		try {
-			await this.#gateway.insist(this.#background, post, (error) => {
+			await this.#gateway.insist(this.#background, () => this.#post(framing, body), (error) => {
 				if (isTooLarge(error)) throw error;
 				this.#problem = error;
 			});
+			this.#noteAcknowledgement(body.length, began);
 		} catch (error) {
 			if (!isTooLarge(error)) throw error;
 			if (count > 1) {
@@ -259,6 +343,8 @@ class Producer {
 				return;
 			}
 			this.#dropped = { refusal: error, count: (this.#dropped?.count ?? 0) + 1 };
+			if (unreported.size === 0) process.on("exit", failExit);
+			unreported.add(this);
 			// A logger that writes to this producer would otherwise never end.
 			if (!body.includes(DROPPED)) this.#gateway.warn(error.message + DROPPED);
 		}

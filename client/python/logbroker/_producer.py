@@ -1,4 +1,4 @@
-"""Sends records in the background, one batch at a time, and at least once."""
+"""Sends records in the background, one request at a time, and at least once."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Callable
+from itertools import chain
 
 from ._errors import Error, OutcomeUnknown, Refused, Unavailable, print_loss
 from ._fork import watch_forks
@@ -15,23 +16,26 @@ from ._gateway import Gateway
 from ._records import PAIRS, PLAIN, Ack, Data, format_ack, frame_pair, frame_record
 from ._waiting import BlockingWaiter, Stopped, clock, finish
 
-# Each batch waits for a flush, so it may hold what the last one delivered in a second. The maximum is nginx's default limit.
-MIN_BATCH_BYTES = 256 << 10
-MAX_BATCH_BYTES = 1 << 20
+BATCH_BYTES = 256 << 10  # A request has one batch, or several of a backlog.
+FRAME_BYTES = (8 << 20) - 512  # This much fits one request to the broker, with any topic name.
+PROXY_BYTES = 1 << 20  # nginx's default limit
 LINGER_SECONDS = 0.005  # A batch waits this long for more records.
-EXIT_SECONDS = 5
 
 _CLOSED = "the producer is closed"
 _DROPPED = "; dropped one record"
-_NO_THREADS = "uWSGI runs without threads, so the producer's records wait for flush(), a later request or the stop"
-_LOST_THREAD = "uWSGI forked while the producer was sending records, so this worker may hang at its stop"
 
-_uwsgi_warnings: set[str] = set()  # Each comes once in a process, because a program may make a producer for each request.
+
+class _SinceAcknowledgement(float):
+    """A timeout that begins again with each acknowledgement."""
+
+
+_PATIENCE = _SinceAcknowledgement(5)
 
 
 class _Batch:
     def __init__(self) -> None:
         self.records: dict[str, list[bytes]] = {PLAIN: [], PAIRS: []}
+        self.count = 0
         self.bytes = 0
         self.is_taken = False
 
@@ -47,6 +51,21 @@ def _is_exiting() -> bool:
     )
 
 
+def _is_too_large(error: Error) -> bool:
+    return isinstance(error, Refused) and error.status == 413
+
+
+def _is_before_fork() -> bool:
+    """True while uWSGI loads the program in its master. A worker would wait at its stop for a thread that began there."""
+    uwsgi = sys.modules.get("uwsgi")
+    return uwsgi is not None and hasattr(uwsgi, "worker_id") and uwsgi.worker_id() == 0 and uwsgi.mule_id() == 0
+
+
+def _can_work_in_background() -> bool:
+    """Without threads, uWSGI holds the GIL between requests."""
+    return getattr(sys.modules.get("uwsgi"), "has_threads", True) and not _is_before_fork()
+
+
 class Producer:
     """Delivers many small records at least once. Threads may share it. It has a thread only while records wait."""
 
@@ -56,10 +75,12 @@ class Producer:
         self._gateway = gateway.copy()
         self._ack = format_ack(ack)
         self._buffer_bytes = buffer_bytes
-        self._batch_bytes: float = MIN_BATCH_BYTES
+        self._max_request_bytes = min(buffer_bytes // 2, FRAME_BYTES)  # The other half of the buffer fills meanwhile.
+        self._bytes_per_second = 0.0  # of the last request; 0 after a failure
         self._end_reason = ""
         self._is_closing = False
-        self._is_in_block = False
+        self._block_pid = 0  # the process that has entered a `with` block
+        self._fork_locks: dict[int, threading.RLock] = {}  # The key is the process.
         self._after_fork()
         watch_forks(self)
 
@@ -78,31 +99,26 @@ class Producer:
         self._last_error: Error | None = None
         self._refusal: Refused | None = None
         self._dropped = 0
-        self._give_up_at = math.inf
-        self._pid = os.getpid()
+        self._acknowledged_at = -math.inf
+        self._exiting_since = math.inf
         self._get_ident = threading.get_ident
+        self._pid = os.getpid()  # This comes last, because other threads check it without a lock.
 
     def _after_bare_fork(self) -> None:
-        """A server in C may fork without Python's hooks."""
-        had_thread = self._sender is not None  # At exit, Python will wait for that thread, which only the parent has.
-        self._after_fork()
-        if had_thread and "uwsgi" in sys.modules:
-            self._warn_of_uwsgi(_LOST_THREAD)
+        """A server in C may fork without Python's hooks. A second reset would drop the records of the first thread."""
+        with self._fork_locks.setdefault(os.getpid(), threading.RLock()):
+            if self._pid != os.getpid():
+                self._after_fork()
 
-    def _prepare_first_send(self) -> None:
-        if self._get_ident is not threading.get_ident:  # gevent has patched since the lock was made.
-            self._after_fork()
-        # Without threads, uWSGI holds the GIL between requests. That does no harm to a `with` block, whose end flushes.
-        if not getattr(sys.modules.get("uwsgi"), "has_threads", True) and not self._is_in_block:
-            self._warn_of_uwsgi(_NO_THREADS)
-
-    def _warn_of_uwsgi(self, trouble: str) -> None:
-        if trouble not in _uwsgi_warnings:
-            _uwsgi_warnings.add(trouble)
-            self._gateway.warn(f"{self._gateway.name}: {trouble}; start uWSGI with --enable-threads --lazy-apps")
+    def _append(self, framing: str, framed: bytes, timeout: float | None) -> None:
+        if self._is_closing:
+            raise Error(_CLOSED)
+        finish(self._gateway.request(framing + self._ack, framed, BlockingWaiter(timeout)))
 
     def send(self, record: Data, *, key: Data | None = None, timeout: float | None = 5) -> None:
         """Queue a record. If the buffer stays full, raise Unavailable; this record is then not queued.
+
+        Where uWSGI lets no thread run, it stores the record and fails like `append`, except in a `with` block.
 
         Args:
             record: Bytes, or text that is sent as UTF-8; at least 1 byte and less than 8 MiB.
@@ -111,10 +127,16 @@ class Producer:
         """
         framed = frame_record(record) if key is None else frame_pair(key, record)
         size = len(framed)
+        if size > FRAME_BYTES:
+            self._check_size(len(frame_record(record)) - 4)
         if self._pid != os.getpid():
             self._after_bare_fork()
         if not self._queued:
-            self._prepare_first_send()
+            if self._block_pid != self._pid and not _can_work_in_background():  # The end of a block flushes.
+                self._append(PLAIN if key is None else PAIRS, framed, timeout)
+                return
+            if self._get_ident is not threading.get_ident:  # gevent has patched since the lock was made.
+                self._after_fork()
         with self._lock:
             # With room for all, a send does not join the line, which would then cost a thread switch for each record.
             if self._bytes + size + (sum(self._line.values()) if self._line else 0) > self._buffer_bytes:
@@ -122,9 +144,10 @@ class Producer:
             if self._end_reason or self._is_closing:
                 raise Error(self._end_reason or _CLOSED)
             # A signal handler can run after any call, and may flush. So no call comes between these changes.
-            is_new = not self._batches or self._batches[-1].is_taken or self._batches[-1].bytes + size > self._batch_bytes
+            is_new = not self._batches or self._batches[-1].is_taken or self._batches[-1].bytes + size > BATCH_BYTES
             batch = _Batch() if is_new else self._batches[-1]
             batch.records[PLAIN if key is None else PAIRS] += (framed,)
+            batch.count += 1
             batch.bytes += size
             self._bytes += size
             self._queued += 1
@@ -132,7 +155,7 @@ class Producer:
                 self._batches.append(batch)
             if self._sender or self._start_sender():
                 return
-            self._give_up_at = clock() + EXIT_SECONDS
+            self._exiting_since = clock()
             self._sender = threading.current_thread()
             self._urgent = self._queued
         self._deliver_all()  # In an atexit function, Python would not wait for a new thread.
@@ -157,11 +180,12 @@ class Producer:
         if refusal:
             raise Refused(f"{refusal}; records dropped: {dropped}", refusal.status)
 
-    def close(self, timeout: float | None = 5) -> None:
+    def close(self, timeout: float | None = _PATIENCE) -> None:
         """Flush, and give up the records that are left.
 
         Args:
-            timeout: Seconds until it gives up and raises OutcomeUnknown. None waits without end.
+            timeout: Seconds until it gives up and raises OutcomeUnknown. None waits without end. By default, it gives up
+                after 5 seconds without an acknowledgement.
         """
         if self._end_reason == _CLOSED:
             return
@@ -176,11 +200,15 @@ class Producer:
                 self._gateway.warn(f"{self._gateway.name}: {lost} records may not be stored: {cause}", print_loss)
 
     def __enter__(self) -> Producer:
-        self._is_in_block = True
+        self._block_pid = os.getpid()
         return self
 
     def __exit__(self, *_error: object) -> None:
         self.close()
+
+    def _check_size(self, size: int) -> None:
+        if size > FRAME_BYTES:
+            raise Refused(f"{self._gateway.name}: the record has {size} bytes, but a producer takes at most {FRAME_BYTES}", 413)
 
     def _explain_backlog(self, goal: int) -> Error:
         return OutcomeUnknown(f"{self._describe_trouble()}; records not acknowledged: {goal - self._settled}")
@@ -204,16 +232,20 @@ class Producer:
     def _wait(self, is_done: Callable[[], bool], timeout: float | None) -> bool:
         if self._sender is threading.current_thread():  # The function for warnings would wait for its own thread.
             timeout = 0
+        is_patient = timeout is _PATIENCE
         self._urgent = self._queued
         self._changed.notify_all()
         if self._batches and not self._sender and not self._end_reason:  # KeyboardInterrupt has ended a send halfway.
             self._start_sender()
-        return self._changed.wait_for(lambda: bool(self._end_reason) or is_done(), None if timeout == math.inf else timeout)
+        while not self._changed.wait_for(lambda: bool(self._end_reason) or is_done(), None if timeout == math.inf else timeout):
+            if not is_patient or (timeout := self._acknowledged_at + _PATIENCE - clock()) <= 0:
+                return False
+        return True
 
     def _start_sender(self) -> bool:
         if _is_exiting():
             return False
-        sender = _Sender(target=self._deliver_all, name="logbroker", daemon=False)
+        sender = _Sender(target=self._deliver_all, name="logbroker", daemon=_is_before_fork())
         try:
             sender.start()
         except RuntimeError:
@@ -231,59 +263,90 @@ class Producer:
             return lost
 
     def _is_stopped(self) -> bool:
-        if self._give_up_at == math.inf and _is_exiting():
-            self._give_up_at = clock() + EXIT_SECONDS
-        return bool(self._end_reason) or clock() >= self._give_up_at
+        if self._exiting_since == math.inf and _is_exiting():
+            self._exiting_since = clock()
+        return bool(self._end_reason) or clock() >= max(self._exiting_since, self._acknowledged_at) + _PATIENCE
 
     def _deliver_all(self) -> None:
         try:
-            while batch := self._take_batch():
-                began = clock()
-                for framing, records in batch.records.items():
-                    if records:
-                        self._deliver(framing, records)
-                bytes_per_second = batch.bytes / max(clock() - began, 1e-6)
-                with self._lock:
-                    self._batch_bytes = min(max(bytes_per_second, MIN_BATCH_BYTES), MAX_BATCH_BYTES)
-                    self._batches.popleft()
-                    self._bytes -= batch.bytes
-                    self._settled += sum(map(len, batch.records.values()))
-                    self._changed.notify_all()
+            while batches := self._take_batches():
+                self._deliver_batches(batches)
         except Exception as error:
             if not self._end_reason:
                 cause = "the program ends" if isinstance(error, Stopped) else repr(error)
                 self._end(f"{cause}: {self._explain_backlog(self._queued)}")
-                self._gateway.warn(self._end_reason, print_loss)
+                print_loss(f"error: {self._end_reason}")  # No call is left to raise it, and a thread cannot set the exit status.
+                self._gateway.warn(self._end_reason, lambda _: None)
 
-    def _take_batch(self) -> _Batch | None:
+    def _take_batches(self) -> list[_Batch]:
+        """Each request waits for a flush, so it takes about as much as the last one delivered in a second."""
         with self._lock:
             self._sender = self._sender or threading.current_thread()  # Of several new threads, the first one delivers.
             if self._sender is not threading.current_thread():
-                return None
-            if len(self._batches) == 1:
+                return []
+            if len(self._batches) == 1 and not self._batches[0].is_taken:
                 self._changed.wait_for(lambda: self._urgent > self._settled, LINGER_SECONDS)
-            if not self._batches:
+            taken: list[_Batch] = []
+            size = 0
+            for batch in list(self._batches):
+                if taken and (size >= self._bytes_per_second or size + batch.bytes > self._max_request_bytes):
+                    break
+                batch.is_taken = True
+                taken.append(batch)
+                size += batch.bytes
+            if not taken:
                 self._sender = None
-                self._give_up_at = math.inf
-                return None
-            self._batches[0].is_taken = True
-            return self._batches[0]
+                self._exiting_since = math.inf
+            return taken
+
+    def _deliver_batches(self, batches: list[_Batch]) -> None:
+        """Deliver the records of one framing, because a request cannot mix records with and without keys."""
+        framing = PLAIN if batches[0].records[PLAIN] else PAIRS
+        if len(batches) == 1:
+            self._deliver(framing, batches[0].records[framing])
+        elif not self._try_together(framing, batches):
+            return
+        with self._lock:
+            for batch in batches:
+                batch.records[framing] = []
+            while self._batches and not any(self._batches[0].records.values()):
+                batch = self._batches.popleft()
+                self._bytes -= batch.bytes
+                self._settled += batch.count
+            self._changed.notify_all()
+
+    def _try_together(self, framing: str, batches: list[_Batch]) -> bool:
+        """Make one attempt. The size may be the cause of a failure, so the retry has only the first batch."""
+        body = b"".join(chain.from_iterable(batch.records[framing] for batch in batches))
+        began = clock()
+        try:
+            finish(self._gateway.attempt(framing + self._ack, body, BlockingWaiter(None, self._is_stopped)))
+        except Error as error:
+            if _is_too_large(error):
+                self._max_request_bytes = min(self._max_request_bytes, max(len(body) // 2, PROXY_BYTES))
+            self._bytes_per_second = 0
+            return False
+        self._note_acknowledgement(len(body), began)
+        return True
+
+    def _note_acknowledgement(self, size: int, began: float) -> None:
+        self._acknowledged_at = clock()
+        self._bytes_per_second = size / max(self._acknowledged_at - began, 1e-6)
+        self._last_error = None
 
     def _note_error(self, error: Error) -> None:
         """Give up only on a record that is too large. Any other refusal may end when an operator fixes its cause."""
-        if isinstance(error, Refused) and error.status == 413:
+        if _is_too_large(error):
             raise error
         self._last_error = error
 
     def _deliver(self, framing: str, records: list[bytes]) -> None:
         """A refused request has stored nothing, so halving it finds the record that is too large."""
+        body = b"".join(records)
+        began = clock()
         try:
-            finish(
-                self._gateway.insist(
-                    framing + self._ack, b"".join(records), BlockingWaiter(None, self._is_stopped), self._note_error
-                )
-            )
-            self._last_error = None
+            finish(self._gateway.insist(framing + self._ack, body, BlockingWaiter(None, self._is_stopped), self._note_error))
+            self._note_acknowledgement(len(body), began)
         except Refused as refusal:
             if half := len(records) // 2:
                 self._deliver(framing, records[:half])

@@ -72,8 +72,9 @@ test("queued and waiting records keep no slabs of the Buffer pool", async (t) =>
 		}
 		gc();
 		gc();
-		process.exit(process.memoryUsage().arrayBuffers < 4 << 20 ? 0 : 1);`);
-	assert.equal((await ended).status, 0);
+		console.log(process.memoryUsage().arrayBuffers < 4 << 20 ? "small" : "large");
+		process.exit();`);
+	assert.equal((await ended).stdout, "small\n");
 });
 
 test("null and a harmless option of another call are ignored", async (t) => {

@@ -44,7 +44,7 @@ const cases = {
 
 	async "a program ends and counts its loss although its upload stands still"(t) {
 		const url = await listen(t, net.createServer({ pauseOnConnect: true }));
-		const { ended } = start(t, url, "topic.producer().send(Buffer.alloc(32 << 20));");
+		const { ended } = start(t, url, "topic.producer().send(Buffer.alloc(8_000_000));");
 		assert.match((await ended).stderr, /the program ends: .*records not acknowledged: 1\n$/);
 	},
 

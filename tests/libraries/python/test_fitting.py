@@ -237,9 +237,12 @@ def test_a_failed_save_names_the_file() -> None:
 
 def test_a_warning_that_is_too_large_for_its_producer_causes_no_further_warning() -> None:
     run("""
-        seen, large = [], "x" * (9 << 20)
-        producer = logbroker.Topic(url, warn=lambda text: seen.append(producer.send(text + large))).producer(buffer_bytes=1 << 30)
-        producer.send(large)
+        seen = []
+        async def refuse(*_):
+            raise logbroker.Refused("413", 413)
+        producer = logbroker.Topic(url, warn=lambda text: seen.append(producer.send(text))).producer()
+        producer._gateway.attempt = refuse
+        producer.send("a")
         for _ in range(2):
             try:
                 producer.flush(timeout=60)
@@ -337,36 +340,60 @@ def test_an_interrupt_at_any_bytecode_loses_no_turn_and_wakes_the_next_append() 
     """)
 
 
-def test_a_producer_warns_once_if_uwsgi_runs_no_threads() -> None:
+def test_an_append_returns_its_turn_although_the_line_moves_during_a_search() -> None:
     run("""
-        import types
-        warnings = []
-        watched = logbroker.Topic(url, warn=warnings.append)
-        sys.modules["uwsgi"] = uwsgi = types.SimpleNamespace(has_threads=1)
-        watched.producer().send("with threads")
-        uwsgi.has_threads = 0
-        watched.append("needs no thread", timeout=60)
-        with watched.producer() as producer:
-            producer.send("the block waits for it")
-            producer.flush(timeout=60)
-        assert not warnings, warnings
-        for producer in watched.producer(), watched.producer():
-            producer.send("waits")
-        assert len(warnings) == 1 and "--enable-threads --lazy-apps" in warnings[0], warnings
+        class MovingLine(list):
+            def __contains__(self, _):
+                return False  # Without the GIL, a search can step over an item while another thread removes an earlier one.
+        line = topic._turns._lines[os.getpid()] = MovingLine()
+        topic.append("a", timeout=60)
+        assert not line
     """)
 
 
-def test_a_producer_warns_if_uwsgi_has_forked_while_its_thread_ran() -> None:
-    run("""
+UWSGI = """
         import types
-        warnings = []
-        sys.modules["uwsgi"] = types.SimpleNamespace(has_threads=1)
-        idle, busy = (logbroker.Topic(silent_url, warn=warnings.append).producer() for _ in range(2))
-        busy.send("at import")
-        os.getpid = lambda: 1  # uWSGI forks without Python's hooks.
-        idle.send("in a view")
-        assert not warnings, warnings
-        busy.send("in a view")
-        assert len(warnings) == 1 and "--enable-threads --lazy-apps" in warnings[0], warnings
+        sys.modules["uwsgi"] = uwsgi = types.SimpleNamespace(has_threads=1, worker_id=lambda: 1, mule_id=lambda: 0)
+"""
+
+
+def test_send_stores_its_record_where_uwsgi_lets_no_thread_run() -> None:
+    for setting in "uwsgi.has_threads = 0", "uwsgi.worker_id = lambda: 0":
+        records, errors = run(UWSGI + f"""
+        {setting}
+        fail(logbroker.Unavailable, away.producer().send, "lost", timeout=0.1)
+        with topic.producer() as producer:
+            producer.send("block")
+            assert producer._queued == 1
+            producer.flush(timeout=60)
+        fail(logbroker.Error, producer.send, "closed")
+        threading.Thread.start = None
+        topic.producer().send("plain", timeout=60)
+        topic.producer().send("keyed", key="k", timeout=60)
+        os._exit(0)
+        """)
+        assert records == ["block", "keyed", "plain"] and not errors, (records, errors)
+
+
+def test_a_producer_from_before_the_fork_of_uwsgi_queues_in_a_worker_with_threads() -> None:
+    records, _ = run(UWSGI + """
+        uwsgi.worker_id = lambda: 0
+        producer = topic.producer()
+        producer.send("at import", timeout=60)
+        assert threading.active_count() == 1
+        os.getpid = uwsgi.worker_id = lambda: 1  # uWSGI forks without Python's hooks.
+        producer.send("in a view")
+        assert producer._queued == 1
+    """)
+    assert records == ["at import", "in a view"]
+
+
+def test_two_threads_that_notice_a_bare_fork_together_keep_their_records() -> None:
+    run("""
+        producer = away.producer()
+        os.getpid = lambda: 1
+        producer.send("first thread")
+        producer._after_bare_fork()  # The second thread has compared the process before the first one's reset.
+        fail(logbroker.OutcomeUnknown, producer.flush, timeout=0)
         os._exit(0)
     """)
