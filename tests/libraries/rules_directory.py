@@ -410,9 +410,10 @@ def another_log_is_refused_also_by_a_run_that_has_nothing_to_read(scene: Scene) 
     check_handled_once(scene)
 
 
-@rule(50, partitions=1)
+@rule(50, partitions=1, seconds=5)
 def a_start_at_the_end_notices_another_log_before_its_first_record(scene: Scene) -> None:
     scene.fill(make_records(5))
+    let_records_age()
     catch_up(scene.topic, since="now")
     same(scene.topic.follow(file="position", since="now", until="now").do("next"), None, "the first batch")
     with scene.outage():
