@@ -27,7 +27,7 @@ def time_copy(db: psycopg.Connection, file: Path) -> float:
 
 def time_loader(tables: Tables, port: str) -> float:
     began = time.perf_counter()
-    Loader(logbroker.Topic(f"http://127.0.0.1:{port}/topics/t"), tables, until="now", name="bench").run()
+    Loader(logbroker.Topic(f"http://127.0.0.1:{port}/topics/t"), tables, until="now", name="bench", on_gap="fail").run()
     return time.perf_counter() - began
 
 
