@@ -302,7 +302,7 @@ def test_a_dict_or_a_data_frame_as_records_is_refused() -> None:
 
 def test_an_interrupt_at_any_bytecode_loses_no_turn_and_wakes_the_next_append() -> None:
     run("""
-        import itertools
+        import dis, itertools
 
         def append_with_interrupt(steps, running, is_refused):
             '''Return True if the interrupt came. `running` other appends have turns, and one more joins the line meanwhile.'''
@@ -318,6 +318,8 @@ def test_an_interrupt_at_any_bytecode_loses_no_turn_and_wakes_the_next_append() 
             def trace(frame, event, _):
                 nonlocal steps
                 frame.f_trace_opcodes = True
+                if dis.opname[frame.f_code.co_code[frame.f_lasti]] == "NOT_TAKEN":
+                    return trace  # Python 3.14 runs no signal handler there, and no `finally` covers it.
                 steps -= event == "opcode"
                 if steps < 0:
                     raise KeyboardInterrupt
