@@ -77,7 +77,7 @@ note_head(const struct http *http, struct output *notes)
 	/* The gateway copies the origin into its answer. */
 	require(origin == NULL || (strpbrk(origin, "\r\n") == NULL && !guard_allows_origin("", origin)));
 	output_print(notes, "%s %s %s %d %d|", head->method, head->target, origin != NULL ? origin : "",
-	    host != NULL && guard_allows_host("a, b", host, true), query_form_of_type(http_header(http, "Content-Type")));
+	    host != NULL && guard_allows_host("a, b", host), query_form_of_type(http_header(http, "Content-Type")));
 }
 
 /* Returns the complete requests. */
