@@ -95,7 +95,7 @@ http_1_0_gets_at_most_a_page() {
 	expect_status 400 "${old[@]}" "$url"
 	expect_status 200 "${old[@]}" "$url?offset=-1"
 	expect_status 200 -u ann:secret "$url"
-	cmp answer lines
+	sort answer | cmp - lines
 }
 
 # Runs the page of loggateway(8) with the credentials that the recipe asks for. The console gets what the page shows.

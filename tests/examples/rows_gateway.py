@@ -44,7 +44,7 @@ class ProxiedPage(Page):
 
 
 class ListeningPage(Page):
-    mishaps = ("calm", "restart")
+    mishaps = ("calm", "restart", "retention")
 
 
 class FetchingBuyer(Counter):
@@ -69,8 +69,8 @@ def list_browser_rows(name: str, program: str) -> list[Row]:
                 edits=page.edits | {":9094": ":8080"}, files={"nginx.conf": NGINX_CONF, "site.conf": PLAIN_PROXY},
                 build=UNPACK, setup=lambda case: start_nginx(case, 8080)),
         replace(page, name=f"eventsource-{name}", source=Display(PAGE, "new EventSource"), role=ListeningPage(),
-                results=expect(restart=SURVIVES), edits={},
-                build="sed -i -e '1i <pre id=log></pre><script>' -e '$a </script>' example"),
+                results=expect(restart=SURVIVES, retention=ENDS.saying("Stopped")), edits={},
+                build="sed -i -e '1i <p id=state></p><pre id=log></pre><script>' -e '$a </script>' example"),
         replace(page, name=f"stock-fetch-{name}", source=File("tests/examples/buy.html"), role=FetchingBuyer(buyers=1),
                 results=expect(lost=SURVIVES), topic="stock", edits={}, timeout=10),
     ]
