@@ -29,7 +29,7 @@ pandas_json() {
 }
 
 pandas_lines() {
-	pandas_json "$1&framing=jsonl"
+	pandas_json "$1?framing=jsonl"
 }
 
 # fill_topic TOPIC FORMAT: appends 32 MB, which is more than the socket buffers on the way can hold.
