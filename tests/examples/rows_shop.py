@@ -134,6 +134,20 @@ def read_advice(shop: Shop, name: str, start: Callable[[], Process], pattern: st
     return found[0]
 
 
+def skip_in_daily_files(shop: Shop) -> None:
+    """The message names two ways forward. Both must give the same files."""
+    option = read_advice(shop, "daily", shop.start_daily, "--on-gap earliest")
+    shop.succeed(shop.start("copy", "cp -a days failed-days"))
+    shop.succeed(shop.start_daily("{job} " + option))
+    wanted = {day: sorted(lines) for day, lines in shop.read_days().items()}
+    shop.succeed(shop.start("copy", "rm -r days && mv failed-days days"))
+    seek = read_advice(shop, "daily", shop.start_daily, r"logbroker seek .* orders/0 --to \d+")
+    shop.succeed(shop.start("seek", f"{seek} --apply"))
+    shop.succeed(shop.start_daily())
+    if {day: sorted(lines) for day, lines in shop.read_days().items()} != wanted:
+        raise Failure("after seek, the daily files differ from those of --on-gap earliest")
+
+
 def retention(shop: Shop) -> None:
     """The consumers stop for so long that partition 0 loses unread records. The operator follows each message."""
     shop.dismiss_customers()
@@ -157,7 +171,7 @@ def retention(shop: Shop) -> None:
     shop.succeed(shop.start("seek", Path("seek").read_text()))
     for name, start in ("mailer", lambda: shop.start("mailer", "exec python3 mailer.py")), ("cron", shop.start_cron_job):
         shop.succeed(shop.start("seek", read_advice(shop, name, start, seek)))
-    shop.succeed(shop.start_daily("{job} " + read_advice(shop, "daily", shop.start_daily, "--on-gap earliest")))
+    skip_in_daily_files(shop)
     for name in "mailer", "totals":
         shop.start_service(name)
 
