@@ -72,6 +72,12 @@ static const struct script scripts[] = {
 	    "run() { logbroker consume --checkpoint cp --exec 'grep -v 3' t 2>err; echo exit $?; }\n"
 	    "run; run; cat err >&2; eval \"$(sed -n 's/.*to skip it, run //p' err) --apply\" >moved; run",
 	    "1\n2\nexit 10\nexit 10\n4\n5\nexit 0\n", "t/0: the command of --exec exited with status 1; offset 2 does not count" },
+	{ "a command that cannot start gets no advice to skip the record",
+	    "echo 1 | logbroker produce t; touch locked\n"
+	    "for command in missing ./locked; do\n"
+	    "  logbroker consume --checkpoint cp --exec $command t 2>err; echo exit $?; grep -c ' seek ' err\n"
+	    "done; cat err >&2; positions",
+	    "exit 10\n0\nexit 10\n0\n0\n", "check its path, mode and #! line" },
 	{ "a signal waits for one record, and none repeats",
 	    "seq 5 | logbroker produce t\n"
 	    "logbroker follow --since @0 --checkpoint cp --exec 'read n; [ $n != 2 ] || kill $PPID; echo $n' t; echo exit $?\n"

@@ -2,6 +2,7 @@
 #include "client/tool/delivery/runner.h"
 
 #include <sys/stat.h>
+#include <sys/wait.h>
 
 #include <inttypes.h>
 #include <string.h>
@@ -20,6 +21,19 @@ advise_seek(const struct printer *printer, const char *purpose, const struct com
 		    input->partition, offset);
 }
 
+/* A shell exits with 126 or 127 if it cannot run or find a program. Skipping the record would not help then. */
+static void
+advise_on_failure(const struct runner *runner, const struct command_input *input)
+{
+	int status = runner->command.status;
+
+	if (WIFEXITED(status) && (WEXITSTATUS(status) == 126 || WEXITSTATUS(status) == 127))
+		tool_say("the command, or a program in it, cannot start; check its path, mode and #! line, and run again");
+	else
+		advise_seek(runner->printer, input->count == 1 ? "the next run repeats this record; to skip it," :
+		    "the next run repeats these records; to skip them all,", input, input->offset + input->count);
+}
+
 /* Saves the earlier records when that is due, so that a kill during a slow command does not repeat them. */
 static int
 await_command(struct runner *runner, const struct command_input *input)
@@ -32,8 +46,7 @@ await_command(struct runner *runner, const struct command_input *input)
 		saved = progress_update(progress, true);
 	result = command_finish(&runner->command, input);
 	if (result == TOOL_COMMAND)
-		advise_seek(printer, input->count == 1 ? "the next run repeats this record; to skip it," :
-		    "the next run repeats these records; to skip them all,", input, input->offset + input->count);
+		advise_on_failure(runner, input);
 	if (result == TOOL_DONE && input->count > 1 && !runner->unread_said && command_warn_of_unread(input)) {
 		runner->unread_said = true;
 		advise_seek(printer, "to repeat these records, stop this reader and", input, input->offset);
