@@ -36,6 +36,12 @@ static const struct script scripts[] = {
 	    "logbroker consume --checkpoint cp t >pipe 2>err &\n"
 	    "{ await grep -q 'waiting for the reader' err; kill $!; wait $!; echo exit $?; } <pipe; positions",
 	    "exit 7\n0\n", NULL },
+	{ "after a signal, a consumer says that it waits for a reader that still reads",
+	    "seq 1000 | logbroker produce t; mkfifo pipe\n"
+	    "logbroker consume --checkpoint cp t >pipe 2>err &\n"
+	    "{ read n; kill $!; until grep -q 'waiting for the reader' err || [ $n = 200 ]; do read n; sleep 0.1; done\n"
+	    "  tail -n 1; } <pipe; wait $!; grep -c 'waiting for the reader' err",
+	    "1000\n1\n", NULL },
 	{ "a follower's last record arrives, and confirms the others",
 	    "seq 3 | logbroker produce t\n"
 	    "logbroker follow --from 0 --checkpoint cp t | { head -n 3; await grep 'partition 0 2$' cp; }; positions",

@@ -188,11 +188,13 @@ await_reader(struct progress *progress)
 
 	while (!is_all_taken(progress) && !output->closed && !output->failed) {
 		bool stalled = (clock_now_ns() - MAX(began_ns, progress->drain.taken_ns)) / CLOCK_NS_PER_MS >= OUTPUT_PATIENCE_MS;
+		bool delays_stop = tool_stopped() && (clock_now_ns() - began_ns) / CLOCK_NS_PER_MS >= OUTPUT_PATIENCE_MS;
 
 		if (stalled && tool_stopped())
 			break;
-		if (stalled && !said) {
-			tool_say("waiting for the reader of standard output to take the last records");
+		if ((stalled || delays_stop) && !said) {
+			tool_say("waiting for the reader of standard output to take the last records%s",
+			    delays_stop ? "; a second signal ends the wait, and the next run repeats them" : "");
 			said = true;
 		}
 		abandoned = drain_is_abandoned(output, drain_pause_ms(&progress->drain));
