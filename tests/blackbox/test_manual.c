@@ -230,15 +230,22 @@ add_metric(struct metrics *metrics)
 	return metrics->names[metrics->count++];
 }
 
+/* Reads the tables with the heading "Metric". Labels in a heading apply to each of its rows. */
 static void
 metrics_of_page(const char *section, struct metrics *metrics)
 {
-	static const char item[] = "\n.It Ql ";
+	static const char heading[] = "\n.It Sy Metric", item[] = "\n.It Li ";
 
-	for (const char *at = strstr(section, item); at != NULL; at = strstr(at + 1, item)) {
-		const char *name = at + strlen(item);
+	for (const char *table = strstr(section, heading); table != NULL; table = strstr(table + 1, heading)) {
+		const char *labels = table + strlen(heading), *end = strstr(table, "\n.El");
 
-		snprintf(add_metric(metrics), METRIC_BYTES, "%.*s", (int)strcspn(name, "\n"), name);
+		ck_assert_ptr_nonnull(end);
+		for (const char *at = strstr(table, item); at != NULL && at < end; at = strstr(at + 1, item)) {
+			const char *name = at + strlen(item);
+
+			snprintf(add_metric(metrics), METRIC_BYTES, "%.*s%.*s", (int)strcspn(name, " "), name,
+			    (int)strcspn(labels, " "), labels);
+		}
 	}
 }
 
