@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import atexit
 import math
 import os
 import sys
 import threading
+import weakref
 from collections import deque
 from collections.abc import Callable
 from itertools import chain
@@ -51,6 +53,19 @@ def _is_exiting() -> bool:
     )
 
 
+_producers: weakref.WeakSet[Producer] = weakref.WeakSet()
+
+
+@atexit.register
+def _report_unsent() -> None:
+    """Ctrl-C ends Python's wait for the senders, and the program still exits with 0."""
+    for producer in list(_producers):
+        sender = producer._sender
+        is_delivering = sender and not sender.daemon and producer._pid == os.getpid()
+        if is_delivering and not producer._end_reason and producer._queued > producer._settled:
+            print_loss(f"error: the program ends: {producer._explain_backlog(producer._queued)}")
+
+
 def _is_too_large(error: Error) -> bool:
     return isinstance(error, Refused) and error.status == 413
 
@@ -83,6 +98,7 @@ class Producer:
         self._fork_locks: dict[int, threading.RLock] = {}  # The key is the process.
         self._after_fork()
         watch_forks(self)
+        _producers.add(self)
 
     def _after_fork(self) -> None:
         """Begin with an empty queue, because the queued records belong to the parent."""

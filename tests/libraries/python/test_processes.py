@@ -120,6 +120,23 @@ def test_a_producer_has_a_thread_only_while_records_wait() -> None:
     """)
 
 
+def test_ctrl_c_during_the_wait_at_the_exit_counts_the_loss() -> None:
+    program = PRELUDE + textwrap.dedent("""
+        def press_ctrl_c():
+            while not logbroker._producer._is_exiting():
+                time.sleep(0.01)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        producer = away.producer()
+        producer.send("a")
+        producer.send("b")
+        threading.Thread(target=press_ctrl_c, daemon=True).start()
+    """)
+    command = [sys.executable, "-c", program, "http://unused.invalid/topics/events"]
+    errors = subprocess.run(command, timeout=120, capture_output=True, text=True).stderr
+    assert "KeyboardInterrupt" in errors and re.search("error: the program ends: .*not acknowledged: 2", errors), errors
+
+
 def test_a_root_logging_handler_can_send_in_an_outage() -> None:
     _, errors = run("""
         producer, seen = away.producer(buffer_bytes=20), []
