@@ -84,6 +84,8 @@ class Producer {
 	#dropped;
 	/** @type {NodeJS.Timeout | undefined} */
 	#exitTimer;
+	/** The last entry at the time when the program would have exited. */
+	#exitNumber = Infinity;
 
 	/** @param {import("./gateway.cjs").Gateway} gateway @param {ProducerOptions & SendOptions} options */
 	constructor(gateway, { ack, key, bufferBytes = 8 << 20 }) {
@@ -225,6 +227,7 @@ class Producer {
 
 	/** Background delivery does not keep a program alive. When the program would exit, this timer delays the exit. */
 	#delayExit(ms = PATIENCE_MS) {
+		this.#exitNumber = Math.min(this.#exitNumber, this.#lastNumber);
 		this.#exitTimer ??= setTimeout(() => {
 			this.#exitTimer = undefined;
 			if (this.#patienceLeft > 0) this.#delayExit(this.#patienceLeft);
@@ -248,6 +251,7 @@ class Producer {
 		} finally {
 			clearTimeout(this.#exitTimer);
 			this.#exitTimer = undefined;
+			this.#exitNumber = Infinity;
 			Producer.#running.delete(this);
 			if (Producer.#running.size === 0)
 				process.off("beforeExit", Producer.#onBeforeExit).off("exit", Producer.#onExit);
@@ -317,8 +321,9 @@ class Producer {
 
 	/** @param {number} size @param {number} began */
 	#noteAcknowledgement(size, began) {
-		this.#acknowledgedAt = now();
-		this.#bytesPerSecond = 1000 * size / (this.#acknowledgedAt - began);
+		// An unreferenced timer that keeps sending must not prevent the exit.
+		if (!this.#isDelivered(this.#exitNumber) || this.#isClosed) this.#acknowledgedAt = now();
+		this.#bytesPerSecond = 1000 * size / (now() - began);
 	}
 
 	/**

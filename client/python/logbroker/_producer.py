@@ -117,6 +117,7 @@ class Producer:
         self._dropped = 0
         self._acknowledged_at = -math.inf
         self._exiting_since = math.inf
+        self._exit_goal = math.inf  # The number of records that were queued at that time.
         self._get_ident = threading.get_ident
         self._pid = os.getpid()  # This comes last, because other threads check it without a lock.
 
@@ -172,6 +173,7 @@ class Producer:
             if self._sender or self._start_sender():
                 return
             self._exiting_since = clock()
+            self._exit_goal = self._queued
             self._sender = threading.current_thread()
             self._urgent = self._queued
         self._deliver_all()  # In an atexit function, Python would not wait for a new thread.
@@ -281,6 +283,7 @@ class Producer:
     def _is_stopped(self) -> bool:
         if self._exiting_since == math.inf and _is_exiting():
             self._exiting_since = clock()
+            self._exit_goal = self._queued
         return bool(self._end_reason) or clock() >= max(self._exiting_since, self._acknowledged_at) + _PATIENCE
 
     def _deliver_all(self) -> None:
@@ -313,6 +316,7 @@ class Producer:
             if not taken:
                 self._sender = None
                 self._exiting_since = math.inf
+                self._exit_goal = math.inf
             return taken
 
     def _deliver_batches(self, batches: list[_Batch]) -> None:
@@ -346,8 +350,10 @@ class Producer:
         return True
 
     def _note_acknowledgement(self, size: int, began: float) -> None:
-        self._acknowledged_at = clock()
-        self._bytes_per_second = size / max(self._acknowledged_at - began, 1e-6)
+        now = clock()
+        if self._settled < self._exit_goal or self._is_closing:  # A daemon thread that keeps sending must not prevent the exit.
+            self._acknowledged_at = now
+        self._bytes_per_second = size / max(now - began, 1e-6)
         self._last_error = None
 
     def _note_error(self, error: Error) -> None:

@@ -42,6 +42,19 @@ const cases = {
 		assert.deepEqual(frames, ["a"]);
 	},
 
+	async "a timer that keeps sending, but keeps no program alive, does not prevent the end"(t) {
+		const server = http.createServer((request, response) => {
+			request.resume();
+			setTimeout(() => response.writeHead(204).end(), 300);
+		});
+		const { ended } = start(t, await listen(t, server), `
+			const producer = topic.producer();
+			await producer.send("a");
+			setInterval(() => producer.send("tick").catch(() => {}), 1).unref();
+			setTimeout(() => process.exit(9), 30_000).unref();`);
+		assert.equal((await ended).status, 1);
+	},
+
 	async "a program ends and counts its loss although its upload stands still"(t) {
 		const url = await listen(t, net.createServer({ pauseOnConnect: true }));
 		const { ended } = start(t, url, "topic.producer().send(Buffer.alloc(8_000_000));");

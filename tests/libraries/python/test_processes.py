@@ -110,6 +110,22 @@ def test_the_five_seconds_begin_after_the_programs_own_threads() -> None:
     assert "records not acknowledged: 2" in errors
 
 
+def test_a_daemon_thread_that_keeps_sending_does_not_keep_the_program_alive() -> None:
+    records, _ = run("""
+        producer = topic.producer()
+        attempt = producer._gateway.attempt
+        def send_and_attempt(*arguments):  # The queue is never empty, as with a thread that sends faster than a round trip.
+            sender = threading.Thread(target=producer.send, args=("tick",), daemon=True)
+            sender.start()
+            sender.join(1)
+            return attempt(*arguments)
+        producer._gateway.attempt = send_and_attempt
+        producer.send("own")
+        signal.alarm(30)
+    """)
+    assert set(records) == {"own", "tick"}
+
+
 def test_a_producer_has_a_thread_only_while_records_wait() -> None:
     run("""
         producer = topic.producer()
