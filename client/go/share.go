@@ -178,15 +178,20 @@ func (c *Consumer) checkProgress(lacking []int) *Error {
 }
 
 // releaseFinished unlocks the partitions that have reached their ends. Otherwise two consumers could wait for each other.
-func (c *Consumer) releaseFinished() *Error {
+func (c *Consumer) releaseFinished(ctx context.Context) *Error {
+	finished := places{}
 	for partition, file := range c.held {
 		if c.ends != nil && file.place.offset >= c.ends[partition].offset {
+			finished[partition] = file.place
 			delete(c.ends, partition)
 			delete(c.held, partition)
 			if err := file.close(); err != nil {
 				return wrap(err)
 			}
 		}
+	}
+	if len(finished) > 0 {
+		c.pager.reportPosition(ctx, partitionsQuery(sortedKeys(finished))+finished.query(0))
 	}
 	return nil
 }

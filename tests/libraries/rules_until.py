@@ -1,11 +1,13 @@
 """Rule 36, for a follower with until."""
 
+import json
 import time
 from pathlib import Path
 from typing import Any
 
+from case import run
 from drivers import Handle
-from jobs import list_skips
+from jobs import catch_up, list_skips
 from proxy import FROM_GATEWAY, Proxy, Request, Step, answer, format_answer, forward, hang
 from scene import BOTH, Scene, check, let_records_age, make_records, rule, same, until
 
@@ -221,3 +223,32 @@ def a_deadline_in_an_outage_is_an_error_but_stop_is_not(scene: Scene) -> None:
         call.fails("Unavailable", saying="; no answer before the deadline")
     stopped.do("stop")
     same([call.result() for call in ending], [None, None], "the batches after stop, and without until")
+
+
+def list_lags(name: str) -> set[int]:
+    return {row["lag"] for row in map(json.loads, run("logbroker", "clients", "-o", "jsonl").splitlines()) if row["reader"] == name}
+
+
+@rule(36)
+def a_finished_job_leaves_no_lag(scene: Scene) -> None:
+    for count in 3, 1:
+        scene.fill(make_records(count), 0)
+        scene.fill(make_records(120), 2)
+        follow_to_end(scene.topic, file="follower")
+        catch_up(scene.topic, directory="consumer")
+        for name in "follower", "consumer":
+            same(list_lags(name), {0}, f"the lags of the {name}")
+
+
+@rule(36, seconds=3)
+def a_job_ends_well_if_its_last_report_fails(scene: Scene) -> None:
+    def obstruct_reports(request: Request) -> None:
+        is_report = request.query.get("limit") == "0" and "offset" in request.query
+        (obstacle if is_report else forward)(request)
+
+    scene.fill(["a"])
+    scene.proxy.otherwise = obstruct_reports
+    for number, obstacle in enumerate([hang, answer(503), answer(400)]):  # noqa: B007
+        same(join(follow_to_end(scene.proxied, file=f"follower{number}")), scene.log(), "the follower's records")
+        same(catch_up(scene.proxied, directory=f"consumer{number}"), ["a"], "the consumer's records")
+    check("retrying" not in scene.stderr(), "a report was repeated")
