@@ -199,9 +199,9 @@ an_operator_edits_positions_with_only_http() {
 	await mails_are 17
 	systemctl stop mailer@0
 	curl -fsS -o batch -w '%header{stream-next-offset}' "$gateway/topics/orders/records?limit=5" >billing.position
-	type_commands 'url?offset=' >positions 2>curl.err
+	type_commands 'url?since=' >positions 2>curl.err
 	[ "$(grep -oE '(^|,)0:[0-9]+' positions | tr -d , | xargs)" = '0:5 0:0' ]
-	fails_with 'error: 400' type_commands 'url?offset=' s/2026-01-31/2026-31-01/ >positions
+	fails_with 'error: 400' type_commands 'url?since=' s/2026-01-31/2026-31-01/ >positions
 	stop_broker
 }
 

@@ -18,7 +18,8 @@ static const struct read_row {
 	const char *target;
 	int records;
 } reads[] = {
-	{ "records", 3 }, { "1", 3 }, { "records?since=1h", 3 }, { "records?last=2", 2 }, { "records?partitions=1&framing=len32", 3 },
+	{ "records", 3 }, { "1", 3 }, { "records?since=1h", 3 }, { "records?last=2", 2 },
+	{ "records?partitions=1&framing=len32", 3 },
 	/* These ask for a page: */
 	{ "records?offset=-1", 1 }, { "records?offset=1:0", 1 }, { "1?offset=0", 1 }, { "records?limit=9", 1 },
 	{ "records?live=long-poll", 1 }, { "records?framing=binary", 1 }, { "records?offset=-1 HTTP/1.0", 1 },
