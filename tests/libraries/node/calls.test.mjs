@@ -164,6 +164,22 @@ test("a follower's signal ends the loop after the batch is saved", async (t) => 
 	assert.equal(fs.readFileSync(file, "utf8"), "end\n");
 });
 
+test("after stop, each kind of loop over a batch saves it only if it has reached its end", async (t) => {
+	const topic = new Topic((await serveGateway(t)).url);
+	for (const kind of [Symbol.iterator, "values", "keys", "entries"]) {
+		for (const isLeft of [true, false]) {
+			const file = `${makeDirectory(t)}/events.pos`, follower = topic.follow({ file });
+			for await (const batch of follower) {
+				follower.stop();
+				const loop = batch[kind]();
+				loop.next();
+				if (!isLeft) assert.ok(loop.next().done);
+			}
+			assert.equal(fs.readFileSync(file, "utf8"), isLeft ? "start\n" : "end\n", String(kind));
+		}
+	}
+});
+
 test("an answer that arrives while the event loop is blocked counts, also after the deadline", async (t) => {
 	const server = http.createServer();
 	const { child, ended } = start(t, await listen(t, server), `
