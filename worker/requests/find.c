@@ -121,8 +121,11 @@ awaits_flush(struct client *client, const struct lane *lane)
 {
 	if (partition_failed(lane->log) || client->awaited > clock_wall_ms())
 		return false;
-	/* A roll dates a batch that is larger than a segment before the log has it. */
-	if (lane->roll_batch != NULL && lane->pace.flush_began_ns <= client->search_since_ns)
+	/*
+	 * A roll dates a batch that is larger than a segment before the log has it. Time 0 must not wait for that: the gateway
+	 * confirms its shared link with such a FIND, and the appends to other partitions would wait too.
+	 */
+	if (client->awaited > 0 && lane->roll_batch != NULL && lane->pace.flush_began_ns <= client->search_since_ns)
 		return true;
 	if (client->search_end == 0 && has_result(client, lane))
 		client->search_end = lane->find.bounds.upper;
