@@ -1,9 +1,12 @@
 # Prometheus alert rules for logbroker. See MONITORING and CONSUMERS in logbroker-operations(7).
 # Name the scrape job "logbroker" and scrape at least once a minute (the dashboard needs every 15 s). Page for "critical" only.
+# Upgrades replace this file. To change a threshold, edit a copy, and put that in its place in rule_files.
+# The alerts on checkpoints need the cron job of "Alert on a stopped or late consumer" in the manual.
 groups:
   - name: logbroker
     rules:
-      # The delay covers a planned restart.
+      # The delay covers a planned restart. Silence the critical alerts before a longer stop.
+      # A long recovery after a crash also raises this alert; let the recovery finish.
       - alert: LogbrokerDown
         expr: up{job="logbroker"} == 0 or logbroker_ready == 0
         for: 3m
@@ -13,6 +16,7 @@ groups:
           summary: The broker at {{ $labels.instance }} is unreachable or not ready
           description: Run "systemctl status logbroker" and read its journal.
 
+      # No alert fires if service discovery drops only some of your brokers, so prefer static targets.
       - alert: LogbrokerNotMonitored
         expr: absent(up{job="logbroker"})
         for: 5m
@@ -92,6 +96,7 @@ groups:
 
       # Retention makes free space a sawtooth, so compare its low points: the last 30 minutes with the day before them.
       # 24 more such drops take 12 hours. The delay exceeds the window, so a single large write does not count.
+      # The alert misses a disk that fills again on the day that you freed it.
       - alert: LogbrokerDiskFilling
         expr: |
           min_over_time(logbroker_data_free_bytes[30m])
@@ -103,7 +108,7 @@ groups:
           summary: The disk of {{ $labels.instance }} will be full within 12 hours ({{ $value | humanize1024 }}B free)
           description: Enlarge the file system, or remove old records with logbroker trim. Set retention so that it does not recur.
 
-      # The threshold is two segments of the default size.
+      # The threshold is two segments of the default size. Raise it for a busy broker.
       - alert: LogbrokerDiskLow
         expr: logbroker_data_free_bytes < 2^30
         for: 5m
@@ -152,6 +157,9 @@ groups:
 
       # A crash loop: the reader has lag and still asks for records, but its position (watermarks minus lag) does not change.
       # One request satisfies the idle term for 6 minutes. The delay is longer, so a long batch or linger does not count.
+      # The alert needs "show_readers = yes". A probe that always reads the first record raises it too.
+      # It can miss a loop whose restarts are over five minutes apart. If the topic is busy or other partitions get records, rely
+      # on LogbrokerReaderFallingBehind, which needs the stuck partition to grow at least every 15 minutes.
       - alert: LogbrokerReaderStuck
         expr: |
           min_over_time(logbroker_reader_lag_records[5m]) > 0
@@ -171,6 +179,7 @@ groups:
       # A slow HTTP reader can be missing between two batches, so its lag is the maximum of 5 minutes.
       # A job may run only daily, so it must be 25 hours behind; a connected reader 5 minutes. A gone reader may be a job.
       # A replay raises the lag once. The delay exceeds the 15 minutes for which that looks like growth.
+      # Among the connected readers of a partition, only the largest lag counts. So a replay can hide another reader.
       - alert: LogbrokerReaderFallingBehind
         expr: |
           max without (partition) (
@@ -194,6 +203,7 @@ groups:
 
       # The reader is not catching up, and is in the older half of the log; retention_age can remove half of a log at once.
       # Retention has also removed more records in the last day than remain before the reader.
+      # So the alert cannot warn of the first removal in a partition.
       - alert: LogbrokerReaderNearLogStart
         expr: |
           min without (partition) (
@@ -232,7 +242,7 @@ groups:
             on {{ $labels.instance }}
           description: Unread records are gone. Continue with "--on-gap earliest", or restore them from a backup.
 
-      # 25 hours allow for a nightly job. A quiet topic has no unread record, so its lag is 0.
+      # 25 hours allow for a nightly job; raise them for a rarer one. A quiet topic has no unread record, so its lag is 0.
       - alert: LogbrokerJobLate
         expr: max without (partition) (logbroker_checkpoint_lag_seconds) > 25 * 3600
         labels:
@@ -281,6 +291,7 @@ groups:
           summary: Changes in broker.ini on {{ $labels.instance }} need a restart
           description: '"logbroker status" names the keys. Restart the service, or undo the changes and reload.'
 
+      # A reload refused broker.ini, or the start found an unknown user or group in it. The alert stays on until a reload succeeds.
       - alert: LogbrokerConfigInvalid
         expr: logbroker_config_invalid == 1
         for: 15m

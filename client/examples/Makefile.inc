@@ -1,6 +1,8 @@
 # Installed as sources. make check builds those in C as a user would: with the public headers and the compiler's defaults.
 examplesdir = $(docdir)/examples
 dist_examples_DATA = %D%/produce.c %D%/follow.c %D%/relay.c %D%/Worker.java
+dist_examples_DATA += etc/examples/alertmanager.yml etc/examples/forward-events.service etc/examples/logbroker-jobs.yml \
+	etc/examples/logbroker-mailer.yml etc/examples/prometheus-setup.sh
 dist_examples_DATA += %D%/from_kafka.py %D%/load_postgres.py %D%/relay_postgres.py
 test_helpers += %D%/produce %D%/follow %D%/relay
 %C%_produce_CPPFLAGS = -I$(top_srcdir)/client/lib $(EVENT_CORE_CFLAGS)

@@ -1,12 +1,13 @@
 #!/bin/bash
-# Follows the steps of logbroker-operations(7) with Debian's Prometheus, Alertmanager and node_exporter, until an alert arrives
-# as mail. Start it in the build directory. All programs have their default ports, in a network namespace.
+# Runs prometheus-setup.sh and the steps of logbroker-operations(7) with Debian's Prometheus, Alertmanager and node_exporter, until
+# an alert arrives as mail. Start it in the build directory. All programs have their default ports, in a network namespace.
 # The absolute paths of the steps are moved below $root, so that nothing outside the check's directory changes.
 #
 # shellcheck disable=SC2317 # check, await and the steps call the functions
 set -u
 top=$(cd "$(dirname "$0")/../.." && pwd)
 manual=$top/man/logbroker-operations.7
+examples=$top/etc/examples
 packages=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker/prometheus-packages
 if [ "${1:-}" != isolated ]; then
 	"$top/tests/alerts/fetch.sh" prometheus-packages || exit
@@ -104,13 +105,18 @@ the_manuals_steps_deliver_an_alert() {
 	await grep -qs '^gateway:' broker.err
 	systemctl restart prometheus prometheus-alertmanager prometheus-node-exporter
 	run_the_cron_job
-	print_steps 'Prometheus and Grafana' >steps
-	eval "$(sed '$d' steps)" >promtool.err
+	print_steps 'Prometheus and Grafana' | sh -e
+	cp "$examples"/{alertmanager,logbroker-jobs}.yml etc/prometheus
+	move_paths <"$examples/prometheus-setup.sh" >setup.sh
+	eval "$(<setup.sh)" >setup.err
+	cp prometheus.yml merged.yml
+	has_status 1 sh "$root/setup.sh" 2>"$root/repeat.err"
+	cmp prometheus.yml merged.yml
 	promtool check config "$root/prometheus.yml" >/dev/null
 	await grep -q '^Subject: .*LogbrokerTest' "$root/mail"
 	await prometheus_shows 'query?query=logbroker_checkpoint_lag_seconds' '"topic":"events"'
 	prometheus_shows rules EventsJobLate
-	eval "$(tail -n 1 "$root/steps")"
+	eval "$(tail -n 1 "$root/setup.err")"
 	await prometheus_lacks_the_test_rule
 }
 

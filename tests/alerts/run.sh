@@ -65,11 +65,11 @@ alerts_fire_only_for_their_faults() {
 	promtool test rules cases-*.yml
 }
 
-each_alert_has_both_cases_and_a_manual_entry() {
+each_alert_has_both_cases_and_an_explanation() {
 	sed -n 's/.*- alert: //p' "$rules" | sort >alerts
 	awk '/^(pages|warns) / { print "Logbroker" $2 }' "$cases" | sort -u | diff alerts -
 	awk '/^quiet / { print "Logbroker" $2 }' "$cases" | sort -u | diff alerts -
-	grep '^\.It' "$top/man/logbroker-operations.7" | grep -oE 'Logbroker\w+' | sort | diff alerts -
+	awk '/- alert: / { alert = $3 } /^ +description: / { print alert }' "$rules" | sort | diff alerts -
 }
 
 # expect_advice OP DESCRIPTION
@@ -300,7 +300,7 @@ dashboard_uses_only_real_names() {
 "$top/tests/alerts/fetch.sh" prometheus || exit
 PATH=$PATH:${XDG_CACHE_HOME:-$HOME/.cache}/logbroker
 check alerts_fire_only_for_their_faults
-check each_alert_has_both_cases_and_a_manual_entry
+check each_alert_has_both_cases_and_an_explanation
 check storage_errors_advise_verify_only_where_data_may_be_damaged
 check dashboard_queries_parse
 check broker_and_tool_write_valid_metrics

@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from case import NATIVE_PORT, Case, Failure, require, run, wait_for
-from manual import TOP, Commands, Display, Session
+from manual import TOP, Commands, Display, File, Session
 from roles import Role, find_numbers, make_record
 from table import SURVIVES, Row, expect
 from verdict import Observed
@@ -440,7 +440,7 @@ BACKUP_EDITS = {"/backup": "/run/backup", "/var/lib/logbroker": "disk/data", "/e
 GENERATION_EDITS = BACKUP_EDITS | {"tail -n 1": 'grep -F "$GENERATION"'}
 ROWS = [
     Row("forward-stop", Display(OPERATIONS, "exec logbroker follow"), StoppedForwarder(), expect(drill=SURVIVES),
-        files={"unit": Display(OPERATIONS, "ExecStart=/usr/local/bin/forward-events")}, command="exec sh example",
+        files={"unit": File("etc/examples/forward-events.service")}, command="exec sh example",
         edits={"logbroker follow": f"logbroker -b 127.0.0.1:{NATIVE_PORT} follow", "central:": "127.0.0.1:",
                '_PARTITION" events': '_PARTITION" copy', "/var/lib/forward/": ""},
         partitions=1, ini="[topics]\ncopy = 1"),

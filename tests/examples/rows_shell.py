@@ -5,7 +5,7 @@ import threading
 from pathlib import Path
 
 from case import Case, run
-from manual import Display, Session
+from manual import Display, File, Session
 from roles import Counter, Fixed, Follower, OneShot, Writer, after_marks, make_record
 from table import ENDS, REPEATS, SHORT_LINGER, SURVIVES, Expected, Row, expect
 
@@ -82,7 +82,7 @@ ROWS = [
     Row("forward", Display(OPERATIONS, "exec logbroker follow"), Follower(copy_to="copy"),
         expect(restart=SURVIVES, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES, retention=GAP,
                restore=OTHER_LOG),
-        files={"unit": Display(OPERATIONS, "ExecStart=/usr/local/bin/forward-events")}, command=as_service("sh example"),
+        files={"unit": File("etc/examples/forward-events.service")}, command=as_service("sh example"),
         edits=SHORT_LINGER | {"central:": "localhost:", '_PARTITION" events': '_PARTITION" copy', "/var/lib/forward/": ""},
         ini="[topics]\ncopy = 8"),
     Row("share", Session(OPERATIONS, "--exec ./job"), Follower(),
@@ -119,8 +119,6 @@ EXEMPT = {
     Session("logbroker-kafka.8", "logbroker-kafka mirror"): "needs Kafka; tests/kafka has the mirror's mishaps",
     Display("logbroker-kafka.8", "proxy_pass"): "needs Kafka; tests/kafka/real/machines.sh has its mishaps",
     Display("logbroker-kafka.8", "upstream logbroker"): "needs Kafka; tests/kafka/real/machines.sh has its mishaps",
-    Display("logbroker-operations.7", "alert: EventsJobLate"): "rules, which tests/alerts/run.sh gives to Prometheus",
-    Display("logbroker-operations.7", "alert: MailerLate"): "rules, which tests/alerts/run.sh gives to Prometheus",
     Display("logbroker-protocol.7", "for each byte"): "the definition of a hash",
     Display("logsupervisor.8", "until grep"): "waits for the broker, and reads no record",
 }

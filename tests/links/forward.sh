@@ -2,10 +2,9 @@
 # The case "forward" of case.sh: the recipe of logbroker-operations(7), with the edge machine on the far side.
 # shellcheck disable=SC2154,SC2034 # variables shared with case.sh, link.sh and kit/shell.sh
 
-# print_example NUMBER: a display of the recipe.
-print_example() {
+print_script() {
 	sed -n '/^\.Ss Forward a topic/,/^\.S[sh] /p' "$here/../../man/logbroker-operations.7" |
-	    awk -v wanted="$1" '/^\.Ed/ { inside = 0 } inside && count == wanted; /^\.Bd/ { inside = 1; count++ }' |
+	    awk '/^\.Ed/ { exit } inside; /^\.Bd/ { inside = 1 }' |
 	    sed "s/\\\\(aq/'/g; s/\\\\e/\\\\/g"
 }
 
@@ -115,7 +114,7 @@ has_caught_up() {
 
 # If systemd is installed, it must accept the unit.
 check_unit() {
-	print_example 2 | sed "s|/usr/local/bin|$PWD|" >forward-events.service
+	sed "s|/usr/local/bin|$PWD|" "$here/../../etc/examples/forward-events.service" >forward-events.service
 	grep -qx Restart=always forward-events.service
 	chmod +x forward-events
 	! command -v systemd-analyze >/dev/null || [ -z "$(systemd-analyze verify ./forward-events.service 2>&1)" ]
@@ -124,7 +123,7 @@ check_unit() {
 case_forward() {
 	local -A brokers
 	local feeder
-	print_example 1 | sed "s/central:/$near:/; s,/var/lib/forward/,," >forward-events
+	print_script | sed "s/central:/$near:/; s,/var/lib/forward/,," >forward-events
 	check_unit
 	start_link 10 150
 	start_site central
