@@ -187,6 +187,18 @@ tool_catch_stop(void)
 }
 
 int
+tool_catch_hangup(void)
+{
+	struct sigaction action;
+
+	if (sigaction(SIGHUP, NULL, &action) != 0)
+		return -1;
+	if (action.sa_handler != SIG_IGN)
+		action.sa_handler = on_stop;
+	return sigaction(SIGHUP, &action, NULL);
+}
+
+int
 tool_stop_fd(void)
 {
 	return stop_fd;

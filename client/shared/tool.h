@@ -49,6 +49,7 @@ int tool_exit_code(int code);
  * second one kills. Returns 0, or -1 with errno.
  */
 int tool_catch_stop(void);
+int tool_catch_hangup(void);	/* Call it after tool_catch_stop. SIGHUP then stops in the same way, except under nohup. */
 int tool_stop_fd(void);		/* -1 until tool_catch_stop */
 bool tool_stopped(void);
 /* The second signal also goes to this process; 0: to none. */

@@ -702,7 +702,7 @@ verb_produce(const struct options *options)
 		return TOOL_USAGE;
 	if ((result = check_inputs(options)) != TOOL_DONE)
 		return result;
-	if (tool_catch_stop() != 0)
+	if (tool_catch_stop() != 0 || tool_catch_hangup() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
 	account_set_running(&produce);
 	if (output_open(&produce.offsets, STDOUT_FILENO) != 0)

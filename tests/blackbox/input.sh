@@ -122,21 +122,37 @@ has_stored() {
 	[ "$(logbroker consume t | xargs)" = "$1" ]
 }
 
-# a_pipe_is_read_to_its_end_after_a_signal LAST_WORDS STATUS STORED
+# a_pipe_is_read_to_its_end_after_a_signal LAST_WORDS STATUS STORED [SIGNAL]
 a_pipe_is_read_to_its_end_after_a_signal() {
 	start_broker
 	mkfifo pipe
-	logbroker produce t <pipe 2>produce.err &
+	env --default-signal=HUP logbroker produce t <pipe 2>produce.err &
 	exec 4>pipe
 	echo first >&4
 	await has_stored first
-	kill $!
+	kill -"${4:-TERM}" $!
 	sleep 0.2	# A producer that stops reading ends meanwhile.
 	printf '%b' "$1" >&4
 	exec 4>&-
 	has_status "$2" wait $!
 	has_stored "$3"
 	[ "$2" -eq 0 ] || grep -q '2 records acknowledged, .* 1 read and not sent' produce.err
+	stop_broker
+}
+
+# After a stop, a last line without a newline would not be stored.
+a_hangup_does_not_stop_a_producer_under_nohup() {
+	start_broker
+	mkfifo pipe
+	nohup logbroker produce t <pipe >produce.err 2>&1 &
+	exec 4>pipe
+	echo first >&4
+	await has_stored first
+	kill -HUP $!
+	printf last >&4
+	exec 4>&-
+	wait $!
+	has_stored 'first last'
 	stop_broker
 }
 
@@ -215,6 +231,8 @@ check a_number_as_key_is_its_text
 check a_partition_that_is_no_number_is_a_bad_record
 check a_pipe_is_read_to_its_end_after_a_signal 'last\nwords\n' 0 'first last words'
 check a_pipe_is_read_to_its_end_after_a_signal 'last\nwor' 7 'first last'
+check a_pipe_is_read_to_its_end_after_a_signal 'last\nwords\n' 0 'first last words' HUP
+check a_hangup_does_not_stop_a_producer_under_nohup
 check a_signal_stores_no_part_of_a_whole_input
 check a_whole_line_is_stored command 4095
 if command -v python3 >/dev/null; then

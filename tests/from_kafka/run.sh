@@ -294,7 +294,7 @@ a_log_start_after_the_copy_stops_it() {
 	stops_with 'Kafka has removed the offsets 8 to .* of partition 0.*retention' copy
 }
 
-# The mock cannot remove a partition's last message, so the program is told that retention has emptied the topic.
+# The mock cannot remove a partition's last message, so the test reports to the program that retention has emptied the topic.
 a_group_that_retention_has_overtaken_has_not_finished() {
 	begin 0
 	printf '{"partition": 0, "value": "%s"}\n' a b c | client send
