@@ -67,7 +67,7 @@ dist-binary: logsupervisor$(EXEEXT) logworker$(EXEEXT) loggateway$(EXEEXT) logbr
 	$(AM_V_at)$(MAKE) $(binary_places) install-man install-dist_examplesDATA install-dist_pkgdataDATA \
 	  $(install_libraries) >/dev/null
 	$(AM_V_at)$(MAKE) $(binary_places) install-data-hook >/dev/null
-	$(AM_V_at)rm -f $(binary_tree)/share/man/man8/logbroker-kafka.8
+	$(AM_V_at)rm -f $(binary_tree)/share/man/man8/logbroker-kafka.8 $(binary_tree)/examples/nginx-serve.conf
 	$(AM_V_at)$(binary_step) pack $(HTTP_PARSER_LIBS) $(ZSTD_LIBS) $(LIBS)
 else
 dist-binary:

@@ -4,6 +4,9 @@ dist_examples_DATA = %D%/produce.c %D%/follow.c %D%/relay.c %D%/Worker.java
 dist_examples_DATA += etc/examples/alertmanager.yml etc/examples/forward-events.service etc/examples/logbroker-jobs.yml \
 	etc/examples/logbroker-mailer.yml etc/examples/prometheus-setup.sh
 dist_examples_DATA += %D%/from_kafka.py %D%/load_postgres.py %D%/relay_postgres.py
+if HAVE_KAFKA
+dist_examples_DATA += %D%/nginx-serve.conf
+endif
 test_helpers += %D%/produce %D%/follow %D%/relay
 %C%_produce_CPPFLAGS = -I$(top_srcdir)/client/lib $(EVENT_CORE_CFLAGS)
 %C%_produce_CFLAGS = $(WARNINGS)

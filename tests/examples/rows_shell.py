@@ -117,8 +117,7 @@ EXEMPT = {
     Session(JOURNAL, "journalctl -n 1"): "a person stores one record, and sees the producer's status",
     Session("logbroker-kafka.8", "while logbroker-kafka status"): "waits for a lag of 0, and reads no record",
     Session("logbroker-kafka.8", "logbroker-kafka mirror"): "needs Kafka; tests/kafka has the mirror's mishaps",
-    Display("logbroker-kafka.8", "proxy_pass"): "needs Kafka; tests/kafka/real/machines.sh has its mishaps",
-    Display("logbroker-kafka.8", "upstream logbroker"): "needs Kafka; tests/kafka/real/machines.sh has its mishaps",
+    File("client/examples/nginx-serve.conf"): "needs Kafka; tests/kafka/real/machines.sh has its mishaps",
     Display("logbroker-protocol.7", "for each byte"): "the definition of a hash",
     Display("logsupervisor.8", "until grep"): "waits for the broker, and reads no record",
 }

@@ -14,14 +14,6 @@ print_serve_args() {
 	print_manual Display SERVE_ARGS | sed -n 's/.*SERVE_ARGS=\(.*\)"/\1/p'
 }
 
-# Prints the configuration of loggateway(8), with the two changes of "Behind nginx".
-print_nginx_recipe() {
-	print_manual Display 'upstream logbroker' >upstream.conf
-	print_manual Display proxy_pass >proxy.conf
-	print_manual Display proxy_pass loggateway.8 |
-	    sed -e '/^map /r upstream.conf' -e '/error_page/r proxy.conf' -e '/^map /d; /proxy_pass/,/error_page/d'
-}
-
 # Prints a whole nginx.conf, and creates the files that it names.
 prepare_nginx() {
 	print_manual Session 'openssl req' loggateway.8 | sed "s/\$(hostname)/localhost/" | sh 2>openssl.log
@@ -33,7 +25,7 @@ prepare_nginx() {
 	http {
 		access_log off;
 		$(printf '%s_temp_path temp; ' client_body proxy fastcgi uwsgi scgi)
-		$(print_nginx_recipe | sed "s|/etc/nginx|$PWD|")
+		$(sed "s|/etc/nginx|$PWD|" "$top/client/examples/nginx-serve.conf")
 	}
 	END
 }
