@@ -3,7 +3,9 @@ examplesdir = $(docdir)/examples
 dist_examples_DATA = %D%/produce.c %D%/follow.c %D%/relay.c %D%/Worker.java
 dist_examples_DATA += etc/examples/alertmanager.yml etc/examples/forward-events.service etc/examples/logbroker-jobs.yml \
 	etc/examples/logbroker-mailer.yml etc/examples/prometheus-setup.sh
-dist_examples_DATA += %D%/from_kafka.py %D%/load_postgres.py %D%/relay_postgres.py
+dist_examples_DATA += etc/examples/fluent-bit.conf etc/examples/nginx-gateway.conf etc/examples/otel-collector.yaml \
+	etc/examples/rsyslog.conf etc/examples/syslog-ng.conf etc/examples/vector.yaml
+dist_examples_DATA += %D%/stock.py %D%/from_kafka.py %D%/load_postgres.py %D%/relay_postgres.py
 if HAVE_KAFKA
 dist_examples_DATA += %D%/nginx-serve.conf
 endif

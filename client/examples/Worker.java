@@ -1,5 +1,29 @@
 // Follows a topic, or appends records to it, over plain HTTP. It needs only JDK 17.
 // Copy this file, and put your work into handle(). To port it, see "Write a follower in another language" in loggateway(8).
+//
+//   java Worker.java follow URL POSITION_FILE   calls handle() for each record
+//   java Worker.java append URL                 stores each line as a record
+//   java Worker.java append-record URL          stores one record of any bytes
+//
+// Following
+//   Without a position file, the follower reports a first start, and reads from the log start.
+//   It stops if retention has removed unread records. With --on-gap earliest, it skips them.
+//   It locks POSITION_FILE.lock with fcntl, which keeps out a second Worker and "logbroker seek", but not a library's follower.
+//   At SIGTERM or SIGINT, it finishes the current page and saves its position, so the next run repeats no record.
+//   Java exits with 143 after SIGTERM, so a systemd unit needs SuccessExitStatus=143.
+//   "logbroker topics --checkpoint POSITION_FILE TOPIC" shows the lag, also while the follower is stopped.
+//
+// Appending
+//   The URL can have a query, such as ?key=alice. Percent-encode a key, as in %2F for a slash.
+//   A failed append throws NotStored if a retry is safe, and otherwise OutcomeUnknown.
+//   An https URL whose port has no TLS also gives OutcomeUnknown, although nothing is stored.
+//
+// Behind a proxy
+//   A user and password in the URL are sent as Basic authentication. Percent-encode the password.
+//   Messages do not show an encoded password, but other users can see the command line.
+//   Java has its own trust store. For a private certificate, make one, and name it at the start:
+//     keytool -importcert -file cert.pem -keystore trust.p12
+//     java -Djavax.net.ssl.trustStore=trust.p12 -Djavax.net.ssl.trustStorePassword=PASSWORD Worker.java ...
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 

@@ -57,11 +57,13 @@ wanted() {
 644 $EXAMPLESDIR/from_kafka.py
 644 $EXAMPLESDIR/load_postgres.py
 644 $EXAMPLESDIR/relay_postgres.py
+644 $EXAMPLESDIR/stock.py
 644 $SYSCONFDIR/logbroker/broker.ini
 644 $SYSUSERSDIR/logbroker.conf
 644 $DATADIR/logbroker/prometheus-alerts.yml
 644 $DATADIR/logbroker/grafana-dashboard.json
 LIST
+	find "$srcdir/etc/examples" -type f -printf "644 $EXAMPLESDIR/%f\n"
 	(cd "$srcdir/client" && find python go node -name __pycache__ -prune -o -type f -printf "644 $DATADIR/logbroker/%p\n")
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker.service"
 	[ "$UNITDIR" = no ] || echo "644 $UNITDIR/logbroker-journal.service"
@@ -70,6 +72,7 @@ LIST
 	if [ "$WITH_KAFKA" = yes ]; then
 		echo "755 $BINDIR/logbroker-kafka"
 		echo "644 $SYSUSERSDIR/logbroker-kafka.conf"
+		echo "644 $EXAMPLESDIR/nginx-serve.conf"
 		[ "$UNITDIR" = no ] || printf '644 %s/logbroker-kafka-%s.service\n' "$UNITDIR" mirror "$UNITDIR" serve
 	fi
 	for page in "$srcdir"/man/*.[1-8]; do

@@ -152,3 +152,8 @@ print_example() {
 		END { exit !found }' "$top/man/${2:-loggateway.8}" |
 	    sed "s/localhost:9092/localhost:${LOGBROKER_ADDR##*:}/; s/localhost:9094/localhost:${gateway##*:}/; s/\\\\e/\\\\/g"
 }
+
+# print_settings FILE: prints that file of etc/examples without its opening comment, with this gateway's port.
+print_settings() {
+	sed "1,/^$/d; s/localhost:9094/localhost:${gateway##*:}/" "$top/etc/examples/$1"
+}

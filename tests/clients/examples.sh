@@ -75,7 +75,7 @@ buy_after_go() {
 python_sells_each_item_once() {
 	local buyer buyers=()
 	start_gateway
-	print_example 'expect=' | sed s,/stock/,/events/, >buy.py
+	sed "s,:9094/topics/stock/,:${gateway##*:}/topics/events/," "$top/client/examples/stock.py" >buy.py
 	echo 2 | logbroker produce events
 	for buyer in 1 2 3; do
 		buy_after_go $buyer >"buyer-$buyer" &

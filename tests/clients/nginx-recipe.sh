@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced after common.sh. Runs the nginx recipe of loggateway(8) as printed, apart from addresses and paths, in a private instance.
+# Sourced after common.sh. Runs etc/examples/nginx-gateway.conf, apart from addresses and paths, in a private instance.
 # shellcheck disable=SC2154,SC2034 # common.sh sets the variables, and the pieces use $proxy
 
 # Also creates the proxy's user. No broker runs yet.
@@ -20,7 +20,8 @@ start_proxy() {
 	http {
 		access_log off;
 		$(printf '%s_temp_path temp; ' client_body proxy fastcgi uwsgi scgi)
-		$(print_example proxy_pass | sed "s/listen 443/listen $listen/; s/127.0.0.1:9094/$gateway/; s|/etc/nginx|$PWD|")
+		$(print_settings nginx-gateway.conf |
+		    sed "s/listen 443/listen $listen/; s/127.0.0.1:9094/$gateway/; s|/etc/nginx|$PWD|")
 	}
 	END
 	"$unpacked/sbin/nginx" -p "$PWD" -c nginx.conf -e stderr 2>nginx.err &

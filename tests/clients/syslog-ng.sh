@@ -1,5 +1,5 @@
 #!/bin/bash
-# The syslog-ng recipe of loggateway(8), in a private instance that reads only the test's file.
+# Runs etc/examples/syslog-ng.conf in a private instance that reads only the test's file.
 set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
@@ -10,7 +10,7 @@ print_library_path() {
 
 start_shipper() {
 	env -u NOTIFY_SOCKET LD_LIBRARY_PATH="$(print_library_path)" "$unpacked/sbin/syslog-ng" --foreground --stderr \
-	    --no-caps --module-path="$unpacked/modules" --cfgfile="$PWD/syslog-ng.conf" --persist-file="$PWD/state/persist" \
+	    --no-caps --module-path="$unpacked/modules" --cfgfile="$PWD/shipper.conf" --persist-file="$PWD/state/persist" \
 	    --pidfile="$PWD/state/pid" --control="$PWD/state/control" 2>>syslog-ng.err &
 	shipper=$!
 }
@@ -59,9 +59,9 @@ begin_shipping() {
 	written=0
 	start_gateway
 	mkdir state
-	echo '@version: 3.38' >syslog-ng.conf
-	print_example flow-control |
-	    sed "s|//localhost:|//$host:|; s|/var/log/|$PWD/|; s|/var/lib/syslog-ng|$PWD/state|" >>syslog-ng.conf
+	echo '@version: 3.38' >shipper.conf
+	print_settings syslog-ng.conf |
+	    sed "s|//localhost:|//$host:|; s|/var/log/|$PWD/|; s|/var/lib/syslog-ng|$PWD/state|" >>shipper.conf
 	write_lines
 	start_shipper
 	expect_each_line_once

@@ -78,7 +78,7 @@ def list_browser_rows(name: str, program: str) -> list[Row]:
 
 def behind_nginx(row: Row) -> Row:
     """The same row through the recipe, with TLS and a password."""
-    recipe = {"site.conf": Display(PAGE, "proxy_pass"), "certificate.sh": Session(PAGE, "openssl req"),
+    recipe = {"site.conf": File("etc/examples/nginx-gateway.conf"), "certificate.sh": Session(PAGE, "openssl req"),
               "user.sh": Session(PAGE, "openssl passwd"), "nginx.conf": NGINX_CONF}
     edits = {"/etc/nginx/": "", "$(hostname)": "localhost", "passwd -6": "passwd -6 secret"}
     return replace(row, name=f"nginx-{row.name}", files=row.files | recipe, edits=row.edits | edits, setup=start_nginx,
@@ -93,7 +93,7 @@ UNTIL = Row("until", Session(PAGE, "curl -f localhost:9094/topics/events/records
 
 ROWS = [
     *(row for name, program in BROWSERS.items() for row in list_browser_rows(name, program)),
-    Row("stock-python", Display(PAGE, "expect="), Counter(),
+    Row("stock-python", File("client/examples/stock.py"), Counter(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
         command="python3 example", topic="stock", timeout=10),
     Row("post", Session(PAGE, "@app.log"), Writer(records=200),
@@ -101,7 +101,7 @@ ROWS = [
         command="cat >app.log; sh example", needs=("curl",), timeout=5),
     UNTIL,
     behind_nginx(replace(UNTIL, edits={"localhost:9094/topics": f"{NGINX_URL}/topics"})),
-    Row("syslog-ng", Display(PAGE, "flow-control"), Writer(into="app.log", endless=True),
+    Row("syslog-ng", File("etc/examples/syslog-ng.conf"), Writer(into="app.log", endless=True),
         expect(restart=REPEATS, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES),
         edits={"log {": "@version: 3.38\nlog {", "/var/log/": "./", "/var/lib/syslog-ng": "."},
         file="syslog-ng.conf", command=SYSLOG_NG, build=UNPACK, timeout=10),
@@ -113,10 +113,6 @@ ROWS = [
 ]
 
 EXEMPT = {
-    Display(PAGE, "logs_endpoint"): "settings, which tests/shippers/run.sh gives to the real programs",
-    Display(PAGE, "omhttp"): "the same",
-    Display(PAGE, "newline_delimited"): "settings for Vector, which Debian does not package; the page calls them untested",
-    Display(PAGE, "json_lines"): "settings for Fluent Bit, which Debian does not package",
     Display(PAGE, "streamCursor"): "output, which tests/clients/examples.sh compares",
     Display(PAGE, "systemctl reload nginx"): "commands that a person types once; tests/clients/nginx.sh runs the trial",
 }

@@ -1,5 +1,5 @@
 #!/bin/bash
-# The settings of shippers in loggateway(8), with the real programs. Each case takes its settings from the page.
+# The settings of shippers in etc/examples, with the real programs.
 #
 #   LOGBROKER_BUILD=DIR tests/shippers/run.sh
 set -u
@@ -19,7 +19,7 @@ install_rsyslog() {
 }
 
 print_rsyslog_block() {
-	print_example omhttp | sed "s/\"9094\"/\"${gateway##*:}\"/; s/localhost/$host/"
+	print_settings rsyslog.conf | sed "s/\"9094\"/\"${gateway##*:}\"/; s/localhost/$host/"
 }
 
 begin() {
@@ -32,9 +32,9 @@ write_events() {
 	{ printf 'M\xfcller\n'; seq -f %01000g "$1"; } >expected
 }
 
-# export_events [SED_SCRIPT]: the script changes the page's settings.
+# export_events [SED_SCRIPT]: the script changes the example's settings.
 export_events() {
-	"$exporter" "$(print_example logs_endpoint | sed "1,2d; s/localhost/$host/; ${1:-}")" <expected 2>exporter.err
+	"$exporter" "$(print_settings otel-collector.yaml | sed "1,2d; s/localhost/$host/; ${1:-}")" <expected 2>exporter.err
 }
 
 expect_events() {
@@ -67,7 +67,7 @@ has_received() {
 	[ "$(wc -c <received)" -ge "$1" ]
 }
 
-# the_exporter_drops_all STATUS EVENTS SED_SCRIPT: shows that the page needs a setting.
+# the_exporter_drops_all STATUS EVENTS SED_SCRIPT: shows that the example needs a setting.
 the_exporter_drops_all() {
 	begin
 	write_events "$2"
