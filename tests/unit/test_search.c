@@ -542,6 +542,7 @@ play_clock_event(char event)
 		logkit_wall_ms += (event == 'A' ? 30 : -30) * DAY_MS;
 	} else if (event == 'd') {
 		pass_time(DAY_MS);
+		steps_save(kit.data_fd, 0);
 	} else if (event == 'o') {
 		ck_assert_int_eq(logkit_roll(&kit, NULL, 0, 0), 0);
 	} else if (event == 'S' || event == 'K') {
@@ -553,29 +554,35 @@ play_clock_event(char event)
 	}
 }
 
+/* With clock.seen, a boot 30 days later is a step. A record whose time lies within that step counts its age from the boot. */
 static const struct {
 	const char *events;
-	int64_t age_days;	/* of the segment with the last record */
+	int64_t age_days[2];	/* of the segment with the last record: without clock.seen, and with it */
 } boots[] = {
-	{ "aBSaodAS", 1 },
-	{ "aBSdddaodAS", 1 },
-	{ "aBSadASo", 1 },
-	{ "aBSaSdaodAS", 1 },
-	{ "afuBSadAKo", 1 },		/* a crash leaves only the late modification time */
-	{ "adBaodAS", 1 },		/* the broker saw the step back */
-	{ "adBaodS", 1 },		/* the clock stays back */
-	{ "adBaAfdaodS", 1 },
-	{ "aBfdAfBfBfAfdaodS", 1 },
-	{ "ASaoBSaoddS", 2 },		/* a clock that was ahead spoils no later segment */
+	{ "aBSaodAS", { 1, 0 } },
+	{ "aBSdddaodAS", { 1, 0 } },
+	{ "aBSadASo", { 1, 0 } },
+	{ "aBSaSdaodAS", { 1, 0 } },
+	{ "afuBSadAKo", { 1, 0 } },	/* a crash leaves only the late modification time */
+	{ "adBaodAS", { 1, 1 } },	/* the broker saw the step back */
+	{ "adBaodS", { 1, 1 } },	/* the clock stays back */
+	{ "adBaAfdaodS", { 1, 1 } },
+	{ "aBfdAfBfBfAfdaodS", { 1, 1 } },
+	{ "ASaoBSaoddS", { 2, 2 } },	/* a clock that was ahead spoils no later segment */
 };
 
 START_TEST(a_wrong_clock_makes_no_segment_older)
 {
+	bool has_seen = _i % 2 == 1;
+
 	open_log(SEGMENT_BYTES);
-	for (const char *event = boots[_i].events; *event != '\0'; event++)
+	for (const char *event = boots[_i / 2].events; *event != '\0'; event++) {
+		if (!has_seen)
+			unlinkat(kit.data_fd, "clock.seen", 0);
 		play_clock_event(*event);
+	}
 	ck_assert_int_eq((logkit_now_ns - kit.p->sealed[kit.p->sealed_count - 1].last_append_ns) / CLOCK_NS_PER_MS / DAY_MS,
-	    boots[_i].age_days);
+	    boots[_i / 2].age_days[has_seen]);
 	close_log();
 }
 END_TEST
@@ -598,6 +605,6 @@ main(void)
 	tcase_add_test(tests, an_index_without_time_marks_is_continued);
 	tcase_add_test(tests, a_listing_ends_at_the_last_visible_record);
 	tcase_add_test(tests, a_search_without_descriptors_fails);
-	tcase_add_loop_test(tests, a_wrong_clock_makes_no_segment_older, 0, sizeof(boots) / sizeof(boots[0]));
+	tcase_add_loop_test(tests, a_wrong_clock_makes_no_segment_older, 0, 2 * sizeof(boots) / sizeof(boots[0]));
 	return unit_run(suite);
 }
