@@ -36,7 +36,6 @@ crash_with_journal() {
 	cp -a stopped data
 	start_broker
 	await has_journal
-	append 519 519 # the first flush of a log bypasses the journal
 	append 520 549
 	kill_broker
 	cp -a ./*400.index data/t-0
@@ -65,7 +64,7 @@ copy_log() {
 		stop_broker
 		cp -a data/t-0/*400.index .
 		start_broker
-		append 500 518
+		append 500 519
 		stop_broker
 		cp -a data stopped
 		await crash_with_journal ;;
