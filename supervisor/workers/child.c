@@ -602,7 +602,7 @@ log_death(const struct child *child, const struct incarnation *dead)
 	char death[DEATH_BYTES];
 
 	describe_death(incarnation_wait_status(dead), death);
-	if (restart->state == RESTART_STOPPED && child->unclean)
+	if (restart->state == RESTART_STOPPED && child->unclean && incarnation_wait_status(dead) != 0)
 		log_error("worker %d: pid %ld %s instead of stopping cleanly", (int)child->number, pid, death);
 	else if (restart->state == RESTART_STOPPED)
 		log_debug("worker %d: pid %ld %s", (int)child->number, pid, death);

@@ -169,30 +169,49 @@ ping_recognizes_the_http_ports() {
 }
 
 # A SIGTERM to all processes also begins a replacement. The stopped worker keeps this one unfinished.
-a_stop_during_a_replacement_is_no_warning() {
-	local worker
+# stop_during_hand_over SIGNAL: the frozen worker gets it when the supervisor has begun to stop the workers.
+stop_during_hand_over() {
+	local worker order
 	start_dev a
-	worker=$(list_workers)
+	LOGBROKER_CONTROL=$(grep -o 'control=[^ ]*' a.err | cut -d= -f2)
+	worker=$(list_children logworker)
 	kill -STOP "$worker"
-	logbroker --control "$(grep -o 'control=[^ ]*' a.err | cut -d= -f2)" restart-worker 0 2>order.err &
-	await has_two_workers
+	logbroker restart-worker 0 2>order.err &
+	order=$!
+	await is_draining
 	kill "$broker"
-	wait $! || :
-	kill -CONT "$worker"
-	wait "$broker"
+	await has_no_gateway
+	kill "-$1" "$worker"
+	wait $order || :
 	grep -q 'the broker stops' order.err
-	[[ $(<a.err) != *'cannot be replaced'* ]]
 }
 
-list_workers() {
+a_stop_during_a_replacement_is_no_warning() {
+	stop_during_hand_over CONT
+	wait "$broker"
+	has_status 1 grep -E 'cannot be replaced| error ' a.err
+}
+
+a_death_during_the_stop_is_not_blamed_on_the_successor() {
+	stop_during_hand_over KILL
+	has_status 1 wait "$broker"
+	grep -q 'died (signal 9)' a.err
+	has_status 1 grep 'instead of stopping cleanly' a.err
+}
+
+list_children() {
 	local child
 	for child in $(<"/proc/$broker/task/$broker/children"); do
-		[ "$(<"/proc/$child/comm")" != logworker ] || echo "$child"
+		[ "$(<"/proc/$child/comm")" != "$1" ] || echo "$child"
 	done
 }
 
-has_two_workers() {
-	[ "$(list_workers | wc -l)" = 2 ]
+is_draining() {
+	[[ $(logbroker status -o json) == *'"replacement":"draining"'* ]]
+}
+
+has_no_gateway() {
+	[ -z "$(list_children loggateway 2>/dev/null)" ]
 }
 
 option_needs_dev() {
@@ -292,6 +311,7 @@ check is_refused 64 "--gateway '127.0.0.1:1': the address is given twice" --gate
 check a_port_of_alertmanager_is_reported_with_the_key_to_change
 check ping_recognizes_the_http_ports
 check a_stop_during_a_replacement_is_no_warning
+check a_death_during_the_stop_is_not_blamed_on_the_successor
 check is_refused 78 'use fewer partitions' {a..e}=99999
 tmp=missing check is_refused 1 'set TMPDIR'
 finish
