@@ -124,7 +124,7 @@ access_rules_apply() {
 # Six buyers want four items.
 the_example_of_the_manual_sells_each_item_once() {
 	topics=$'stock = 1\n[log]\nvisibility = '$1 start_broker
-	sed -n '/^\.Ss Conditional append/,/^\.Ed/p' "$srcdir/man/logbroker.1" | sed "1,/^\.Bd/d; \$d; s/\\\\(aq/'/g" >buy
+	cp "$srcdir/client/examples/buy.sh" buy
 	echo 4 | logbroker produce stock/0
 	seq 6 | xargs -P 6 -n 1 sh -c 'sh buy; echo $?' >statuses 2>buyers.err
 	[ "$(sort statuses | xargs)" = '0 0 0 0 1 1' ]

@@ -54,6 +54,8 @@ wanted() {
 644 $EXAMPLESDIR/follow.c
 644 $EXAMPLESDIR/relay.c
 644 $EXAMPLESDIR/Worker.java
+644 $EXAMPLESDIR/buy.sh
+644 $EXAMPLESDIR/nightly-backup.sh
 644 $EXAMPLESDIR/from_kafka.py
 644 $EXAMPLESDIR/load_postgres.py
 644 $EXAMPLESDIR/relay_postgres.py

@@ -434,7 +434,7 @@ class FullDestination(Generations):
         self.saved = {path: self.saved[path] for path in found}
 
 
-BACKUP, RESTORE = Display(BACKUPS, "cp -al"), Commands(BACKUPS, "logbroker restore $from")
+BACKUP, RESTORE = File("client/examples/nightly-backup.sh"), Commands(BACKUPS, "logbroker restore $from")
 BACKUP_EDITS = {"/backup": "/run/backup", "/var/lib/logbroker": "disk/data", "/etc/logbroker/": "",
                 " -o logbroker -g logbroker": ""}
 GENERATION_EDITS = BACKUP_EDITS | {"tail -n 1": 'grep -F "$GENERATION"'}

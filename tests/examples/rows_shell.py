@@ -61,7 +61,7 @@ def through_tls(name: str, role: Writer | Follower, command: str, results: dict[
 
 
 ROWS = [
-    Row("stock", Display(TOOL, "--expect"), Counter(),
+    Row("stock", File("client/examples/buy.sh"), Counter(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES | ENDS, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
         topic="stock", needs=("jq",)),
     Row("batches", Session(TOOL, "--exec-batch 'gzip"), OneShot(),
