@@ -5,7 +5,7 @@ dist_examples_DATA += etc/examples/alertmanager.yml etc/examples/forward-events.
 	etc/examples/logbroker-mailer.yml etc/examples/prometheus-setup.sh
 dist_examples_DATA += etc/examples/fluent-bit.conf etc/examples/nginx-gateway.conf etc/examples/otel-collector.yaml \
 	etc/examples/rsyslog.conf etc/examples/syslog-ng.conf etc/examples/vector.yaml
-dist_examples_DATA += %D%/stock.py %D%/from_kafka.py %D%/load_postgres.py %D%/relay_postgres.py
+dist_examples_DATA += %D%/stock.py %D%/from_kafka.py %D%/load_postgres.py %D%/relay_postgres.py %D%/loader.service %D%/relay.service
 dist_examples_DATA += %D%/buy.sh %D%/nightly-backup.sh
 if HAVE_KAFKA
 dist_examples_DATA += %D%/nginx-serve.conf

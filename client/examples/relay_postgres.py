@@ -5,6 +5,14 @@ Copy this program and adapt it. It needs psycopg 3.1.2 or later, and the library
 For each partition, the database keeps the offset at which the relay expects the log to end. An append succeeds only
 at that offset, and one statement then moves the offset and deletes the rows. So a row that was sent and not deleted is
 always after the expected end, where the next try finds it.
+
+If your application uses an ORM:
+
+- Give it models for both tables with all their columns, because a generated migration drops what the models lack.
+- Leave the values of id, time and bytes to the server. A NULL time becomes an empty string, and NULL data becomes null.
+- Events of one key keep their order if their transactions lock the same row before they insert. An ORM can send the INSERT
+  before the UPDATE that takes this lock, or omit that UPDATE, so first select the row with FOR UPDATE.
+- An INSERT with RETURNING, as SQLAlchemy and many other ORMs send it, also needs the right SELECT on the outbox.
 """
 
 from __future__ import annotations

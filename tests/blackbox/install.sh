@@ -59,6 +59,8 @@ wanted() {
 644 $EXAMPLESDIR/from_kafka.py
 644 $EXAMPLESDIR/load_postgres.py
 644 $EXAMPLESDIR/relay_postgres.py
+644 $EXAMPLESDIR/loader.service
+644 $EXAMPLESDIR/relay.service
 644 $EXAMPLESDIR/stock.py
 644 $SYSCONFDIR/logbroker/broker.ini
 644 $SYSUSERSDIR/logbroker.conf

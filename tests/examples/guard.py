@@ -64,10 +64,11 @@ def find_strays(sources: list[Source]) -> Iterator[str]:
 
 def find_unsafe_units() -> Iterator[str]:
     """By default, systemd also sends SIGTERM to a consumer's child. tests/vm shows the record that this loses."""
-    for page in (path.name for path in PAGES):
-        for display in list_displays(page):
-            if (start := re.search(r"(?m)^ExecStart=.+", display)) and "KillMode=mixed" not in display.splitlines():
-                yield f"{page} has a unit with '{start[0]}'; add KillMode=mixed"
+    units = [(path.name, display) for path in PAGES for display in list_displays(path.name)]
+    units += [(path.name, path.read_text()) for path in sorted(TOP.glob("client/examples/*.service"))]
+    for place, unit in units:
+        if (start := re.search(r"(?m)^ExecStart=.+", unit)) and "KillMode=mixed" not in unit.splitlines():
+            yield f"{place} has a unit with '{start[0]}'; add KillMode=mixed"
 
 
 def find_wasteful_followers() -> Iterator[str]:

@@ -39,12 +39,13 @@ RECIPES = [
     *(Display("logbroker-operations.7", text) for text in ("send_mail", "User=mailer")),
     Display(LIBRARIES, "expect=end"),
 ]
-RELAY = ("CREATE TABLE", "User=relay", "LOCK", "min(time)", "UPDATE outbox_ends", "outbox_ends VALUES", "TO relay")
-LOADER = ("template0 shop", "INDEX ON orders", "INDEX ON events", "ADD customer", "User=loader", "$ query=", "loader.prom",
+RELAY = ("CREATE TABLE", "LOCK", "min(time)", "UPDATE outbox_ends", "outbox_ends VALUES", "TO relay")
+LOADER = ("template0 shop", "INDEX ON orders", "ADD customer", "$ query=", "loader.prom",
           "UPDATE orders_position", "TO loader")
 POSTGRES = [
     *(Display(PAGE, text) for text in ("dbname=store", "dbname=reports", "BEGIN")),
     *(Display("logbroker-postgres.7", text) for text in RELAY + LOADER),
+    *(File(f"client/examples/{name}.service") for name in ("relay", "loader")),
 ]
 FROM_KAFKA = [Display("logbroker-from-kafka.7", text) for text in ("import logbroker", "get_value", "-m venv")]
 EXEMPT = {

@@ -78,10 +78,10 @@ type_commands() {
 	print_commands "$@" | bash -e
 }
 
-# start_service USER: runs the command of the manual's unit as that role.
+# start_service USER: runs the command of the shipped unit as that role.
 start_service() {
 	local command
-	command=$(print_example "User=$1" $manual | sed -n '/^ExecStart=/{N;s///;p}' |
+	command=$(sed -n '/^ExecStart=/{N;s///;p}' "$top/client/examples/$1.service" |
 	    sed "s,/opt,$top/client/examples,; s/localhost:[0-9]*/$gateway/; s/dbname=[a-z]*/dbname=$PGDATABASE/")
 	PGUSER=$1 bash -c "exec /usr/bin/$command" 2>"$1.err" &
 }
