@@ -54,7 +54,6 @@ check file_installs_this_version README.md
 check file_installs_this_version man/logbroker-operations.7
 check file_has client/python/pyproject.toml "version = \"$VERSION\""
 check file_has client/node/package.json "\"version\": \"$VERSION\""
-check file_has man/logbroker-libraries.3 "logbroker-$VERSION.tgz"
 check file_has client/node/README.md "logbroker-$VERSION.tgz"
 check file_has client/go/conn.go "= \"$VERSION\""
 for language in python go node; do

@@ -15,9 +15,11 @@ print_display() {
 	    sed -E "s,//[a-z0-9.]+:9[01]94/topics/[a-z]+,//$gateway/topics/events,; s,/var/lib/,,; s/Path.home\(\)/Path()/"
 }
 
-# install_library TEXT: runs the manual's commands, with the folders of the source tree.
+# install_library LANGUAGE TEXT: runs the line of its README that contains TEXT, with the folders of the source tree.
 install_library() {
-	print_display $libraries "$1" | sed "s/^\\$ //; s,/usr/share/logbroker,'$top/client'," | sh -e >installed
+	local line
+	line=$(grep -m 1 -F "$2" "$top/client/$1/README.md")
+	sh -ec "${line//\/usr\/share\/logbroker/\'$top/client\'}" >installed
 }
 
 # prepare LANGUAGE PAGE TEXT: starts a broker, and sets the command $program.
@@ -32,14 +34,14 @@ prepare() {
 	node)
 		echo '{}' >package.json
 		export npm_config_offline=true npm_config_loglevel=error
-		install_library 'npm install'
+		install_library node 'npm pack'
 		npm ci >installed
 		print_display "$2" "$3" >program.mjs
 		program=(node program.mjs)
 		;;
 	go)
 		printf 'module example.com/shop\ngo 1.19\n' >go.mod
-		install_library 'mkdir -p internal'
+		install_library go 'mkdir -p internal'
 		print_display "$2" "$3" >program.go
 		go build -trimpath -o program program.go
 		program=(./program)
