@@ -93,7 +93,7 @@ printer_close_array(struct printer *printer)
 
 /* Inline for write_batch. A signal takes effect between two records. */
 static inline bool
-put_next(struct printer *printer, const struct lb_batch *batch, const struct lb_record *record)
+prepare_next(struct printer *printer, const struct lb_batch *batch, const struct lb_record *record)
 {
 	if (tool_stopped())
 		return false;
@@ -102,16 +102,24 @@ put_next(struct printer *printer, const struct lb_batch *batch, const struct lb_
 		printer->result = printer->timestamps->result;
 		return false;
 	}
+	return true;
+}
+
+static inline void
+put_next(struct printer *printer, const struct lb_batch *batch, const struct lb_record *record)
+{
 	put_record(printer, batch, record);
 	printer->left--;
 	printer->written++;
-	return true;
 }
 
 bool
 printer_put(struct printer *printer, const struct lb_batch *batch, const struct lb_record *record)
 {
-	return put_next(printer, batch, record);
+	if (!prepare_next(printer, batch, record))
+		return false;
+	put_next(printer, batch, record);
+	return true;
 }
 
 /* Returns false after a failure, and when the output has closed. */
@@ -130,13 +138,21 @@ write_batch(struct printer *printer, const struct lb_batch *batch)
 	struct lb_record record = { 0 };
 
 	while (printer->left > 0 && lb_batch_next(batch, &record)) {
-		if (!put_next(printer, batch, &record))
+		bool goes_on = true;
+
+		if (!prepare_next(printer, batch, &record))
 			return false;
+		/* This record follows in any case, so the flush need not hold back the previous one, which would cost a copy. */
+		if (printer->output->used >= PRINTER_WRITE_BYTES) {
+			progress_release(printer->progress);
+			goes_on = flush_records(printer);
+		}
+		put_next(printer, batch, &record);
 		if (progress_add(printer->progress, batch->partition, &record) != 0) {
 			printer->result = TOOL_INTERNAL;
 			return false;
 		}
-		if (printer->output->used >= PRINTER_WRITE_BYTES && !flush_records(printer))
+		if (!goes_on)
 			return false;
 	}
 	return flush_records(printer);

@@ -146,6 +146,13 @@ write_and_save(struct progress *progress, bool at_once)
 	return 0;
 }
 
+void
+progress_release(struct progress *progress)
+{
+	if (progress->drain.is_pipe)
+		progress->output->limit_bytes = progress->end_bytes;
+}
+
 int
 progress_flush(struct progress *progress)
 {
@@ -159,7 +166,7 @@ progress_update(struct progress *progress, bool at_once)
 		return -1;
 	if (!is_holding(progress) || progress->drain.taken_bytes < progress->output->written_bytes)
 		return 0;
-	progress->output->limit_bytes = progress->end_bytes;
+	progress_release(progress);
 	return write_and_save(progress, at_once);
 }
 

@@ -35,8 +35,11 @@ int progress_start(struct progress *progress, int32_t partition, int64_t offset)
 int progress_add(struct progress *progress, int32_t partition, const struct lb_record *record);
 /* Flushes the output, and moves the positions past the records that were read. Saves them once a second, or now if `at_once`. */
 int progress_update(struct progress *progress, bool at_once);
-/* An update while more records follow: the newest one stays in the buffer. */
+/* An update while more records follow: the newest one stays in the buffer, unless it was released. */
 int progress_flush(struct progress *progress);
+
+/* Lets the next write include the record that is held back. Call it only if the pipe is empty, or another record follows. */
+void progress_release(struct progress *progress);
 /* The time to the next update; -1: none is needed. */
 int progress_timeout_ms(const struct progress *progress);
 /*
