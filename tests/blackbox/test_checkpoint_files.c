@@ -85,10 +85,11 @@ static const struct script scripts[] = {
 	    "NFS_FULL=1 ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 LD_PRELOAD=$build/tests/faults/nfs_preload.so \\\n"
 	    "  logbroker consume --checkpoint cp t >out; echo exit $?; positions",
 	    "exit 1\n0\n", "cannot flush standard output" },
+	/* The command inherits the library, which only our programs can load if it was built with a sanitizer. */
 	{ "a command's output that cannot be flushed does not count as read",
 	    "seq 3 | logbroker produce t\n"
 	    "NFS_FULL=1 ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 LD_PRELOAD=$build/tests/faults/nfs_preload.so \\\n"
-	    "  logbroker consume --checkpoint cp --exec cat t >out; echo exit $?; positions",
+	    "  logbroker consume --checkpoint cp --exec 'logbroker --version' t >out; echo exit $?; positions",
 	    "exit 1\n0\n", "cannot flush standard output" },
 };
 

@@ -22,6 +22,11 @@ else
 	skip 'python3 is not installed' periods_in_a_library
 fi
 
+supervisor_with_badsync() {
+	BADSYNC_FILE=$PWD/flushes LD_PRELOAD=$badsync ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0 \
+	    exec logsupervisor "$@"
+}
+
 start_with_gateway() {
 	topics=$'t = 3\n[log]\nvisibility = durable\n[gateway]\nlisten = 127.0.0.1:0' start_broker
 	await grep -q '^gateway: ' broker.err
@@ -87,7 +92,7 @@ set_flushes() {
 # A worker's first flush runs on a thread, so the worker still answers.
 a_report_waits_for_the_flush_of_its_last_record() {
 	local reader meeting reports=()
-	LD_PRELOAD=$badsync BADSYNC_FILE=$PWD/flushes start_with_gateway
+	supervisor=supervisor_with_badsync start_with_gateway
 	set_flushes hold
 	echo unflushed | logbroker produce t/1 &
 	await test -d flushes.held
@@ -118,7 +123,7 @@ a_second_report_on_one_connection_waits_too() {
 	echo early | logbroker produce t/1
 	stop_broker
 	: >broker.err
-	LD_PRELOAD=$badsync BADSYNC_FILE=$PWD/flushes start_with_gateway
+	supervisor=supervisor_with_badsync start_with_gateway
 	meeting=$(($(date +%s) + 1))
 	await has_passed $((meeting * 1000))
 	[ "$(read_period curl 0 $meeting)" = early ]

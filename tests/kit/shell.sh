@@ -32,6 +32,7 @@ check() {
 
 # Prints the sums as Check does.
 finish() {
+	[[ $checks -gt 0 || -z ${LOGBROKER_TEST_OMIT:-} ]] || return 0	# All its checks are costly.
 	echo "$((100 * (checks - failures) / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
 	[ $failures -eq 0 ]
 }
