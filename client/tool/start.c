@@ -79,7 +79,7 @@ start_attach(struct start *start, struct lb_subscription *subscription)
 
 	if (start->resumes && has_own_start)
 		tool_say("resuming from %s; %s applies only to a new checkpoint, and seek moves this one", options->checkpoint,
-		    options->since_ms >= 0 ? "--since" : options->from_given ? "--from" : "tail's -n");
+		    options->since_ms >= 0 ? "--since" : options->from_given ? "this --from" : "tail's -n");
 	else if (options->since_ms > options->now_ms + 1000)	/* --times rounds up */
 		tool_say("--since is in the future; starting at the end of %s", start->topic);
 	start->subscription = subscription;
