@@ -69,18 +69,20 @@ run_with_exec() {
 	time_reader "$1" logbroker consume --checkpoint position --exec "${commands[$2]}" t
 }
 
-# compare_commands RECORDS: only the second command needs a shell.
+# compare_commands RECORDS: only the second command needs a shell. The loop has one already, so the third line starts its own.
 compare_commands() {
-	local commands=(cat 'cat >/dev/null') i
+	local commands=(cat 'cat >/dev/null' "sh -c 'cat >/dev/null'") i
 	store_lines "$1" 100
 	head -n 1 lines >record
-	alternate {"alone0: run_alone","exec0: run_with_exec"}" $1 0" {"alone1: run_alone","exec1: run_with_exec"}" $1 1"
+	alternate {"alone0: run_alone","exec0: run_with_exec"}" $1 0" {"alone1: run_alone","exec1: run_with_exec"}" $1 1" \
+	    "shell: run_alone $1 2"
 	title "the time for each of $1 records of 100 B"
 	figure elapsed_us us "$1"
 	for i in 0 1; do
 		show "alone$i" "${commands[i]}"
 		show "exec$i" '  with --exec' "alone$i" '<=2x'
 	done
+	show shell '  with sh -c' alone1
 }
 
 row_exec() {
