@@ -76,7 +76,8 @@ def a_page_has_100_records_and_no_partition_starves(scene: Scene) -> None:
         scene.fill(make_records(250), partition)
     catch_up(scene.proxied)
     check_handled_once(scene)
-    same({request.query.get("limit") for request in scene.proxy.requests if "/records" in request.target}, {"100"}, "limits")
+    *pages, report = [request.query.get("limit") for request in scene.proxy.requests if "/records" in request.target]
+    same((set(pages), report), ({"100"}, "0"), "the limits of the pages, and of the last report")
     same({partition for partition, _, _ in read_ledger()[:200]}, {0, 1}, "the partitions of two pages")
 
 
