@@ -1,5 +1,6 @@
 /* Tests planned replacements of workers, and each way in which they can fail. The workers are fakes (supervised.h). */
 #include <check.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -391,7 +392,30 @@ START_TEST(D03_a_binary_changed_on_disk_is_picked_up)
 }
 END_TEST
 
-/* The broker can be stopped at each stage of a replacement. */
+/* A stop waits for a hand-over that has begun. test_replace.c has the one that finishes. */
+START_TEST(a_stop_fails_if_a_draining_worker_never_releases_its_logs)
+{
+	struct broker_config config = one_worker;
+	struct broker broker;
+	int fd;
+
+	config.broker = "drain_timeout = 100ms\n";
+	clockhold_stop();
+	start(&broker, &config, "serve serve");
+	fd = connect_to(&broker);
+	send_text(fd, "dsr");
+	ck_assert(status_tells(&broker, "\"replacement\":\"draining\""));
+	close(fd);
+	ck_assert_int_eq(kill(broker.pid, SIGTERM), 0);
+	ck_assert(broker_wait_log(&broker, "signal 15: stopping", SOON_MS));
+	clockhold_resume();
+	ck_assert_int_eq(broker_wait_exit(&broker, 3 * SOON_MS), 1);
+	ck_assert(broker_wait_log(&broker, "has not released its logs within", SOON_MS));
+	broker_end(&broker);
+}
+END_TEST
+
+/* The broker can be stopped at each other stage of a replacement. */
 START_TEST(D07_stops_during_a_replacement)
 {
 	static const struct {
@@ -400,7 +424,6 @@ START_TEST(D07_stops_during_a_replacement)
 	} stages[] = {
 		{ "serve silent", "r", 2, 0 },
 		{ "serve unprepared", "r", 2, 0 },
-		{ "serve serve", "dsr", 2, 0 },
 		{ "serve opening", "r", 1, 1 },
 		{ "serve serve", "dor", 2, 1 },
 	};
@@ -441,6 +464,7 @@ main(void)
 	tcase_add_test(tcase, D03_one_that_dies_during_its_replacement);
 	tcase_add_test(tcase, D03_many_replacements_leak_nothing);
 	tcase_add_test(tcase, D03_a_binary_changed_on_disk_is_picked_up);
-	tcase_add_loop_test(tcase, D07_stops_during_a_replacement, 0, 5);
+	tcase_add_loop_test(tcase, D07_stops_during_a_replacement, 0, 4);
+	tcase_add_test(tcase, a_stop_fails_if_a_draining_worker_never_releases_its_logs);
 	return broker_main(suite);
 }
