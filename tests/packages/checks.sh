@@ -77,7 +77,8 @@ make_deb_keeps_the_packages_of_other_versions() {
 }
 
 the_units_are_where_pkg_config_says() {
-	[ "$(dpkg -L logbroker | sed -n 's|/[^/]*\.service$||p' | uniq)" = "$(pkg-config --variable=systemdsystemunitdir systemd)" ]
+	[ "$(dpkg -L logbroker | sed -n '\|^/usr/share/doc/|d; s|/[^/]*\.service$||p' | uniq)" = \
+	    "$(pkg-config --variable=systemdsystemunitdir systemd)" ]
 }
 
 the_source_builds_and_installs() {
