@@ -232,7 +232,7 @@ go_workspace() {
 go_folder() {
 	go mod init project
 	cp -r "$shared/go" logbroker
-	go mod edit -require logbroker@v1.3.0 -replace logbroker=./logbroker
+	go mod edit -require logbroker@v0.0.0 -replace logbroker=./logbroker
 	print_block go go | sed s,example.com/shop/internal/,, >main.go
 	check_program go run .
 }
