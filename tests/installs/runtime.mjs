@@ -39,7 +39,8 @@ const checks = {
 
 	async "a consumer continues where it ended"() {
 		const texts = [], handle = ({ data }) => texts.push(data.toString());
-		await events.consumer("twice", { since: "now", until: "now" }).run(handle);
+		// A start at "now" may also get the records of the last second.
+		await events.consumer("twice", { since: "now", until: "now" }).run(() => {});
 		for (const batch of [["item 1", "item 2"], ["item 3"]]) {
 			await events.appendBatch(batch, patient);
 			await events.consumer("twice", { until: "now" }).run(handle);
