@@ -55,7 +55,7 @@ the_guard_names_the_backup_with_the_newest_point() {
 	grep -qx 'unfinished  unfinished' out
 	said "restore 'a'"
 	guard 8 root/b
-	said "restore '.'"
+	said "restore 'root/b'"
 	guard 8 root/unfinished
 	said 'no backup there has a usable point'
 }

@@ -250,7 +250,8 @@ report_backups(struct search *s, const char *data_dir)
 	fflush(stdout);
 	tool_say("%s has no log, but %s has a backup; an empty broker would give out its offsets again", data_dir, s->root.name);
 	if (newest->time_ms >= 0)
-		tool_say("restore '%s', which has the newest point, of %s", newest->name, label_format_time(newest->time_ms).text);
+		tool_say("restore '%s', which has the newest point, of %s",
+		    strcmp(newest->name, ".") == 0 ? s->root.name : newest->name, label_format_time(newest->time_ms).text);
 	else
 		tool_say("no backup there has a usable point; if it is encrypted, name the crypt remote. Otherwise restore what "
 		    "it has, or move it away to begin anew");
