@@ -70,7 +70,10 @@ services:
   consumer:
     <<: *confined
     image: logbroker
-    command: logbroker -b broker follow --checkpoint /positions/sample --timeout off events
+    # The output is a pipe, so without --exec-batch each stop would repeat the last record.
+    command: >-
+      logbroker -b broker follow --checkpoint /positions/sample --timeout off
+      --linger 1s --framing lines --exec-batch cat events
     user: "9092:9092"
     volumes:
       - positions:/positions
