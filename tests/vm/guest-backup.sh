@@ -74,7 +74,7 @@ start_the_consumers_of_the_manual() {
 	print_operation User=mailer >/etc/systemd/system/mailer@.service
 	print_operation 'exec logbroker follow' >/usr/local/bin/forward-events
 	chmod +x /usr/local/bin/forward-events
-	print_operation DynamicUser >/etc/systemd/system/forward-events.service
+	cp /usr/share/doc/logbroker/examples/forward-events.service /etc/systemd/system
 	print_operation 'enable --now mailer' | sh -e
 	systemctl enable --now forward-events
 	produce_for_both early
