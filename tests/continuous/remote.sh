@@ -97,12 +97,22 @@ a_wrong_password_is_refused_until_it_is_corrected() {
 	restores 1 30
 }
 
+# MinIO keeps an object in a directory, so this goes through the server.
+shorten_last_piece() {
+	local piece
+	piece=$(last_piece)
+	piece="server:bucket/my logs/${piece#dest/}"
+	rclone cat "$piece" >short
+	truncate -s -1 short
+	rclone copyto --no-check-dest short "$piece"
+}
+
 a_lost_piece_does_not_hide_a_wrong_password() {
 	start_both
 	write_two_encrypted_points
 	put 26 30
 	send_one_piece
-	truncate -s -1 "$(last_piece)"
+	shorten_last_piece
 	describe dest/ >before
 	set_password wrong
 	launch_writer
