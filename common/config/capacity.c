@@ -13,13 +13,10 @@
 #include <sys/statvfs.h>
 
 #include "common/config/values.h"
+#include "common/journal_size.h"
 
 enum {
 	MIB = 1024 * 1024,
-	/* Each of a worker's two journal files has JOURNAL_BYTES. With many partitions, it can grow up to JOURNAL_MAX_BYTES. */
-	JOURNAL_BYTES = 8 * MIB,
-	JOURNAL_MAX_BYTES = 64 * MIB,
-	JOURNAL_PARTITION_BYTES = 64 * 1024,
 	MARK_BYTES = 16,		/* the size of an index entry */
 	PROPOSAL_MIN_BYTES = 64 * 1024,
 	/* A proposed limit leaves 1/8 of the room free, for new batches and for segments that await removal. */
@@ -103,7 +100,8 @@ static double
 sum_limits(const struct disk *disk, int64_t cap, bool auto_segments)
 {
 	double workers = disk->settings->workers, partitions = (double)(disk->end - disk->places) + (double)disk->others;
-	double journals = MIN(MAX(partitions * JOURNAL_PARTITION_BYTES, workers * JOURNAL_BYTES), workers * JOURNAL_MAX_BYTES);
+	double wanted = MAX(partitions * JOURNAL_PARTITION_BYTES, workers * JOURNAL_USUAL_BYTES);
+	double journals = MIN(wanted, workers * JOURNAL_MAX_BYTES);
 	double sum = 0, active = 0;
 
 	for (const struct place *place = disk->places; place < disk->end; place++) {
@@ -116,7 +114,7 @@ sum_limits(const struct disk *disk, int64_t cap, bool auto_segments)
 		    (records / segment + 2) * 2 * disk->block;
 		active += segment;
 	}
-	return disk->has_journals ? sum + 2 * MIN(active + (double)disk->others * JOURNAL_BYTES, journals) : sum;
+	return disk->has_journals ? sum + 2 * MIN(active + (double)disk->others * JOURNAL_USUAL_BYTES, journals) : sum;
 }
 
 /* Returns the largest round limit that fits: 4 to 7 times a power of two. Returns 0 if there is none. */

@@ -12,7 +12,6 @@ enum {
 	CREATE_AGAIN_S = 10,
 	ENTRY_AGE_S = 10,		/* emptying a file costs a flush for each member, so it should be rare */
 	IDLE_WIPE_S = 30,		/* longer than a file waits for its turn under load */
-	MEMBER_BYTES = 64 * 1024,	/* a full file grows until it has this much for each member */
 	BUFFER_SHARE = 4,		/* entries also stay in memory, so a file is at most this part of buffer_bytes */
 	IN_LOOP_NS = 500 * 1000,	/* the loop may wait for a flush that is expected to be shorter */
 	CLOSING_SHARE = 4,		/* the last quarter of a file is reserved for frames written while it is CLOSING */
@@ -56,7 +55,8 @@ is_creation_due(const struct worker *worker, const struct journaling_file *file)
 static int64_t
 choose_size(const struct worker *worker, int32_t members)
 {
-	int64_t limit = MIN((int64_t)members * MEMBER_BYTES, MIN(worker->buffer_bytes / BUFFER_SHARE, JOURNAL_MAX_BYTES));
+	int64_t wanted = (int64_t)members * JOURNAL_PARTITION_BYTES;
+	int64_t limit = MIN(wanted, MIN(worker->buffer_bytes / BUFFER_SHARE, JOURNAL_MAX_BYTES));
 	int64_t bytes = 0;
 
 	limit = MAX(limit, JOURNAL_USUAL_BYTES);

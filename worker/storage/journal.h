@@ -19,6 +19,7 @@
 #ifndef WORKER_JOURNAL_H
 #define WORKER_JOURNAL_H
 
+#include "common/journal_size.h"
 #include "worker/storage/manifest.h"
 #include "worker/storage/times.h"
 
@@ -34,8 +35,6 @@ enum {
 	/* The limit for the records of one entry. Above it, writing them twice costs more than the journal saves. */
 	JOURNAL_RECORDS_MAX_BYTES = 32 * 1024,
 	JOURNAL_MIN_BYTES = 64 * 1024,
-	JOURNAL_USUAL_BYTES = 8 * 1024 * 1024,
-	JOURNAL_MAX_BYTES = 64 * 1024 * 1024,
 };
 
 /* The flags of an entry. */
