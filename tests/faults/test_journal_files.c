@@ -52,7 +52,9 @@ make_crashed_log(void)
 	for (int offset = FLUSHED; offset < END; offset++) {
 		partition_keep_tail(kit.p, true);
 		logkit_append(&kit, 1, PAYLOAD_BYTES);
-		ck_assert(partition_journal_begin(kit.p, &entry) && journal_add(&journal, &entry));
+		ck_assert(partition_fits_journal(kit.p));
+		partition_journal_begin(kit.p, &entry);
+		ck_assert(journal_add(&journal, &entry));
 		ck_assert_int_eq(journal_commit(&journal), 0);
 		partition_journal_finish(kit.p, &entry);
 	}

@@ -29,7 +29,10 @@ journal_tail(void)
 {
 	struct journal_entry entry;
 
-	if (!partition_journal_begin(kit.p, &entry) || !journal_add(&journal, &entry))
+	if (!partition_fits_journal(kit.p))
+		return false;
+	partition_journal_begin(kit.p, &entry);
+	if (!journal_add(&journal, &entry))
 		return false;
 	ck_assert_int_eq(journal_commit(&journal), 0);
 	partition_journal_finish(kit.p, &entry);
@@ -582,7 +585,8 @@ START_TEST(a_frame_makes_nothing_durable_in_a_log_that_failed_meanwhile)
 
 	partition_keep_tail(kit.p, true);
 	logkit_append(&kit, 1, SIZE);
-	ck_assert(partition_journal_begin(kit.p, &entry));
+	ck_assert(partition_fits_journal(kit.p));
+	partition_journal_begin(kit.p, &entry);
 	logkit_set_fault((struct logkit_fault){ .call = CALL_FDATASYNC, .at = 1, .error = EIO });
 	ck_assert_int_eq(logkit_barrier(&kit), -1);
 	partition_journal_finish(kit.p, &entry);

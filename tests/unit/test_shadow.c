@@ -22,7 +22,9 @@ commit_tail(void)
 {
 	struct journal_entry entry;
 
-	ck_assert(partition_journal_begin(kit.p, &entry) && journal_add(&journal, &entry));
+	ck_assert(partition_fits_journal(kit.p));
+	partition_journal_begin(kit.p, &entry);
+	ck_assert(journal_add(&journal, &entry));
 	ck_assert_int_eq(journal_commit(&journal), 0);
 	partition_journal_finish(kit.p, &entry);
 }
@@ -154,7 +156,8 @@ START_TEST(followers_that_come_and_go_displace_nothing)
 	if (_i == 1) {
 		ck_assert_int_eq(logkit_barrier(&kit), 0);
 		logkit_append(&kit, 1, SIZE);
-		ck_assert(partition_journal_begin(kit.p, &entry));
+		ck_assert(partition_fits_journal(kit.p));
+		partition_journal_begin(kit.p, &entry);
 	}
 	partition_keep_tail(kit.p, false);
 	partition_keep_recent(kit.p, true);

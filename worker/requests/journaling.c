@@ -310,8 +310,8 @@ fill_frame(struct journaling_file *file)
 	struct lane *lane;
 
 	while ((lane = STAILQ_FIRST(&file->waiting)) != NULL) {
-		if (commit_choose(lane) == COMMIT_JOURNAL && commit_find_journal(lane) == file &&
-		    partition_journal_begin(lane->log, &entry)) {
+		if (commit_choose(lane) == COMMIT_JOURNAL && commit_find_journal(lane) == file) {
+			partition_journal_begin(lane->log, &entry);
 			if (journal_add(&file->journal, &entry))
 				join_frame(file, lane, &entry);
 			else if (SLIST_EMPTY(&file->writing))

@@ -62,14 +62,12 @@ partition_fits_journal(const struct partition *p)
 	    times_view_from(&p->active->index.times, p->durable_end).count > 0;
 }
 
-bool
+void
 partition_journal_begin(struct partition *p, struct journal_entry *entry)
 {
 	size_t bytes = (size_t)(p->active->bytes - p->durable_position);
 	struct times times = times_view_from(&p->active->index.times, p->durable_end);
 
-	if (!partition_fits_journal(p))
-		return false;
 	p->journaled_end = p->active->end;
 	p->keeps_tail = true;
 	*entry = (struct journal_entry){ .name = p->name, .format = p->settings.record_format,
@@ -77,7 +75,6 @@ partition_journal_begin(struct partition *p, struct journal_entry *entry)
 		.end_offset = p->active->end, .position = p->durable_position, .bytes = bytes,
 		.records = shadow_at(&p->active->shadow, p->durable_position), .times = times };
 	memcpy(entry->identity, p->manifest.manifest.identity, MANIFEST_IDENTITY_BYTES);
-	return true;
 }
 
 void

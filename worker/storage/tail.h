@@ -22,10 +22,10 @@ void partition_extend_tail(struct partition *partition, const uint8_t *records, 
 bool partition_fits_journal(const struct partition *partition);
 
 /*
- * Describes those records, or returns false if they do not fit. The entry borrows from the log until the next append. No flush
- * or roll may run between this call and finish.
+ * Describes those records, which must fit. The entry borrows from the log until the next append. No flush or roll may run between
+ * this call and finish.
  */
-bool partition_journal_begin(struct partition *partition, struct journal_entry *entry);
+void partition_journal_begin(struct partition *partition, struct journal_entry *entry);
 
 /* The journal has flushed the entry: moves the durable end, unless the partition has failed meanwhile. */
 void partition_journal_finish(struct partition *partition, const struct journal_entry *entry);
