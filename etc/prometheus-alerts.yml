@@ -291,7 +291,8 @@ groups:
           summary: Changes in broker.ini on {{ $labels.instance }} need a restart
           description: '"logbroker status" names the keys. Restart the service, or undo the changes and reload.'
 
-      # A reload refused broker.ini, or the start found an unknown user or group in it. The alert stays on until a reload succeeds.
+      # A reload refused broker.ini, or the start ignored an unknown user, an unknown group or an ambiguous retention limit.
+      # The alert stays on until a reload succeeds.
       - alert: LogbrokerConfigInvalid
         expr: logbroker_config_invalid == 1
         for: 15m
