@@ -7,9 +7,10 @@
 
 export LOGBROKER_CONTROL=control.sock
 broker_build=$build
+visibility=${BENCH_VISIBILITY:-written}
 
 # configure PARTITIONS [KEY=VALUE...]: the topic t and settings for [log]. Retention bounds the disk space. $workers, $http and
-# $connections set those keys, and so does $visibility, which is "written" if unset. $topic_count adds the topics t1, t2 and so on.
+# $connections set those keys, and so does $visibility. $topic_count adds the topics t1, t2 and so on.
 # With $neighbours there are two workers: the topic "near" shares that of t, and "far" has the other one.
 configure() {
 	local count=${neighbours:+2}
@@ -17,7 +18,7 @@ configure() {
 	    "workers=${workers:-${count:-auto}}" "max_connections=${connections:-11000}" max_fetch_wait=1h \
 	    '[topics]' "t=$1" ${neighbours:+near=1 far=1} >broker.ini
 	seq -f "t%g=$1" $((${topic_count:-1} - 1)) >>broker.ini
-	printf '%s\n' '[log]' "visibility=${visibility:-written}" "${@:2}" >>broker.ini
+	printf '%s\n' '[log]' "visibility=$visibility" "${@:2}" >>broker.ini
 	grep -q ^retention_bytes broker.ini || echo "retention_bytes=$((4096 * 1024 / $1))KiB" >>broker.ini
 	# With retention_bytes, many partitions would get small segments.
 	grep -q ^segment_bytes broker.ini || echo segment_bytes=512MiB >>broker.ini

@@ -171,7 +171,8 @@ add_tool_and_examples() {
 
 # add_library LANGUAGE
 add_library() {
-	add_reader "${language_name[$1]}, follower" '' "../../reader-$1" "$url" follow 0
+	add_reader "${language_name[$1]}, no linger" '' "../../reader-$1" "$url" follow 0
+	add_reader "${language_name[$1]}, follower" '' "../../reader-$1" "$url" follow 0.25 # the default
 	add_reader "${language_name[$1]}, linger of 1 s" 100 "../../reader-$1" "$url" follow 1
 	add_reader "${language_name[$1]}, consumer" '' "../../reader-$1" "$url" consumer
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The rows for the default, `visibility = durable`, beside Redis with `appendfsync always`. goals.sh and cloud.sh source this file.
+# The rows for the default, `visibility = durable`, beside Redis with `appendfsync always`. Other scripts source this file.
 #
 # shellcheck disable=SC2154,SC2034,SC2317 # variables shared with broker.sh; run_rows and alternate call the functions
 

@@ -102,13 +102,25 @@ receive_ack(int fd)
 static void
 put_forced(struct wire_bytes *to, long partition)
 {
-	put_request(to, "forced", partition, 1, FORCED_RECORD_BYTES);
+	put_request(to, "forced", partition, 1, RECORD_BYTES);
 }
 
 void
 kafka_forced(const long *arguments)
 {
 	load_run(&(struct load){ 1, put_forced, receive_ack }, arguments);
+}
+
+static void
+put_unforced(struct wire_bytes *to, long partition)
+{
+	put_request(to, "unforced", partition, 1, RECORD_BYTES);
+}
+
+void
+kafka_unforced(const long *arguments)
+{
+	load_run(&(struct load){ 1, put_unforced, receive_ack }, arguments);
 }
 
 static void

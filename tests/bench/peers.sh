@@ -4,8 +4,12 @@
 # shellcheck disable=SC2317 # run_rows and alternate call the functions
 # shellcheck source=tests/bench/broker.sh
 . "$(dirname "$0")/broker.sh"
+# shellcheck source=tests/bench/durable.sh
+. "$(dirname "$0")/durable.sh"
 # shellcheck source=tests/bench/http.sh
 . "$(dirname "$0")/http.sh"
+# shellcheck source=tests/bench/placement.sh
+. "$(dirname "$0")/placement.sh"
 
 kafka_load=$(realpath "$(dirname "$0")/KafkaLoad.java")
 warmup_s=${BENCH_WARMUP:-30}
@@ -40,9 +44,10 @@ replay_to_kafka() {
 	flush_kafka
 }
 
-# force_kafka PRODUCERS PARTITIONS
-force_kafka() {
-	probe kafka-forced "$ms" "${kafka_servers##*:}" "$@"
+# send_singles forced|unforced PRODUCERS PARTITIONS
+send_singles() {
+	probe "kafka-$1" "$ms" "${kafka_servers##*:}" "${@:2}"
+	flush_kafka
 }
 
 # show_figure KEY UNIT DIVISOR LABEL BASELINE_SIDE [GOAL]
@@ -50,7 +55,9 @@ show_figure() {
 	figure "$1" "$2" "$3"
 	show kafka "$4, Kafka"
 	! grep -q '^prebuilt ' samples || show prebuilt '  prebuilt batches'
+	! grep -q '^kafka_flush ' samples || show kafka_flush '  with flushes'
 	show redis "$4, Redis"
+	! grep -q '^redis_flush ' samples || show redis_flush '  with flushes'
 	show broker "$4, broker" "$5" "${6:-}"
 	! grep -q '^written ' samples || show written '  visibility = written' "$5" "${6:-}"
 }
@@ -64,15 +71,16 @@ show_peers() {
 }
 
 row_produce() {
-	local ms=$long_ms
+	local ms=$long_ms limits=("segment.bytes=$((512 << 20))" "retention.bytes=$((4 << 30))" file.delete.delay.ms=0)
 	need_disk
-	kafka_topic stream 1 segment.bytes=$((512 << 20)) retention.bytes=$((4 << 30)) file.delete.delay.ms=0
+	kafka_topic stream 1 "${limits[@]}"
+	kafka_topic flushed 1 "${limits[@]}" flush.messages=1
 	start_java_client
 	produce_to_kafka stream $((warmup_s * 1000 + 1)) >/dev/null
-	alternate "kafka: produce_to_kafka stream $ms" "prebuilt: replay_to_kafka $ms" \
-	    'redis: fresh_redis no raw redis-produce 4 1' 'broker: durably fresh 1 produce written 1 8 1000 100' \
-	    'written: fresh 1 produce written 1 8 1000 100'
-	title "100 B, large batches, $long_seconds s; the broker is durable, and its peers do not flush; ratios to Kafka"
+	alternate "kafka: produce_to_kafka stream $ms" "prebuilt: replay_to_kafka $ms" "kafka_flush: produce_to_kafka flushed $ms" \
+	    'redis: fresh_redis no raw redis-produce 4 1' 'redis_flush: fresh_redis always raw redis-produce 4 1' \
+	    'broker: durably fresh 1 produce written 1 8 1000 100' 'written: fresh 1 produce written 1 8 1000 100'
+	title "100 B, large batches, $long_seconds s; the broker is durable; ratios to Kafka without flushes"
 	show_peers kafka '>=3x'
 }
 
@@ -84,7 +92,7 @@ row_read() {
 		produce_to_kafka read 500 >filled
 		records=$((records + $(sed -n 's/^records //p' filled)))
 	done
-	configure 1
+	durably configure 1
 	start_broker
 	fill "$records"
 	start_redis no
@@ -96,22 +104,28 @@ row_read() {
 	show_peers kafka '>=4x'
 }
 
-# compare_forced PRODUCERS PARTITIONS [GOAL]
-compare_forced() {
-	alternate "kafka: force_kafka $1 $2" "redis: fresh_redis always raw redis-forced $1 $2" "broker: fresh $2 raw forced $1 $2"
-	title "128 B x 1; producers: $1, partitions: $2; ratios to Redis"
-	show_peers redis "${3:-}"
+# compare_singles PRODUCERS PARTITIONS [GOAL]
+compare_singles() {
+	alternate "kafka: send_singles unforced $1 $2" "kafka_flush: send_singles forced $1 $2" \
+	    "redis: fresh_redis no raw redis-singles $1 $2" "redis_flush: fresh_redis always raw redis-singles $1 $2" \
+	    "broker: durably fresh $2 journaled raw singles $1 $2" "written: fresh $2 raw singles $1 $2"
+	title "100 B x 1; producers: $1, partitions: $2; the broker is durable; ratios to Redis with flushes"
+	show_peers redis_flush "${3:-}"
 }
 
-row_forced() {
+row_singles() {
+	local topic
 	need_disk
+	kafka_topic unforced 64
 	kafka_topic forced 64 flush.messages=1
-	# This tool waits until each partition has its leader.
-	kafka_tool GetOffsetShell --bootstrap-server "$kafka_servers" --topic forced >/dev/null
-	ms=$((warmup_s * 1000 + 1)) force_kafka 64 64 >/dev/null
-	compare_forced 1 1
-	compare_forced 64 1
-	compare_forced 64 64 '>=1.3x'
+	for topic in unforced forced; do
+		# This tool waits until each partition has its leader.
+		kafka_tool GetOffsetShell --bootstrap-server "$kafka_servers" --topic $topic >/dev/null
+		ms=$((warmup_s * 1000 + 1)) send_singles $topic 64 64 >/dev/null
+	done
+	compare_singles 1 1
+	compare_singles 64 1
+	compare_singles 64 64 '>=1.3x'
 }
 
 # Unlike schedstat, this includes the threads that have ended. A tick is 10 ms.
@@ -162,8 +176,8 @@ start_kafka() {
 
 http_rows='http_written http_forced'
 [ -x "$build/loggateway" ] || http_rows=
-read -ra rows <<<"${BENCH_ROWS:-produce read forced $http_rows}"
+read -ra rows <<<"${BENCH_ROWS:-produce read singles $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
-[[ ! " ${rows[*]} " =~ \ (produce|read|forced)\  ]] || start_kafka
+[[ ! " ${rows[*]} " =~ \ (produce|read|singles)\  ]] || start_kafka
 run_rows "${rows[@]}"

@@ -59,6 +59,7 @@ static const struct command {
 	{ "http-hold", http_hold, 2, "PORT CONNECTIONS" },
 	{ "http-hold-topic", http_hold_topic, 2, "PORT CONNECTIONS" },
 	{ "kafka-forced", kafka_forced, 4, "MS PORT CONNECTIONS PARTITIONS" },
+	{ "kafka-unforced", kafka_unforced, 4, "MS PORT CONNECTIONS PARTITIONS" },
 	{ "kafka-produce", kafka_produce, 4, "MS PORT CONNECTIONS PARTITIONS" },
 	{ "redis-forced", redis_forced, 4, "MS PORT CONNECTIONS STREAMS" },
 	{ "redis-singles", redis_singles, 4, "MS PORT CONNECTIONS STREAMS" },

@@ -142,6 +142,7 @@ void http_hold_topic(const long *arguments);
 
 /* Clients of the peers. */
 void kafka_forced(const long *arguments);
+void kafka_unforced(const long *arguments);
 void kafka_produce(const long *arguments);
 void redis_forced(const long *arguments);
 void redis_singles(const long *arguments);

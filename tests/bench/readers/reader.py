@@ -13,6 +13,6 @@ topic = logbroker.Topic(sys.argv[1])
 if sys.argv[2] == "consumer":
     topic.consumer("positions").run(lambda _record: None)
 else:
-    for batch in topic.follow(file="position", linger=int(sys.argv[3])):
+    for batch in topic.follow(file="position", linger=float(sys.argv[3])):
         sys.stdout.buffer.write(b"".join(record.data + b"\n" for record in batch))
         sys.stdout.buffer.flush()
