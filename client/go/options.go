@@ -119,7 +119,9 @@ func WithAck(ack Ack) Option {
 // "now" is the exact end for Read and Offsets. For Follow and NewConsumer it means that call, and may include about a second
 // before it.
 func WithSince(when string) Option {
-	return option("WithSince", when != "", `a time such as "5m"`, func(o *options) { o.since = when })
+	return option("WithSince", when != "", `a time such as "5m"`, func(o *options) {
+		o.since, o.sinceMoves, o.created = addZone(when, false), isRelative(when), time.Now()
+	})
 }
 
 // WithSinceTime is WithSince for a time.Time. A time before 1970 means the oldest record.
@@ -130,7 +132,7 @@ func WithSinceTime(when time.Time) Option {
 // WithUntil ends at a time like that of WithSince. It never waits, so a future time means "now". The end is excluded, and
 // exact at a whole second.
 func WithUntil(when string) Option {
-	return option("WithUntil", when != "", `a time such as "now"`, func(o *options) { o.until = when })
+	return option("WithUntil", when != "", `a time such as "now"`, func(o *options) { o.until = addZone(when, true) })
 }
 
 // WithUntilTime is WithUntil for a time.Time.
@@ -219,7 +221,7 @@ func option(name string, valid bool, needs string, apply func(*options)) Option 
 }
 
 func collectOptions(call string, opts []Option, allowed ...string) (*options, error) {
-	o := &options{warn: logWarning, ack: Written, limit: 500, bufferBytes: 8 << 20, created: time.Now()}
+	o := &options{warn: logWarning, ack: Written, limit: 500, bufferBytes: 8 << 20}
 	for _, opt := range opts {
 		switch {
 		case opt.apply == nil:
@@ -234,9 +236,6 @@ func collectOptions(call string, opts []Option, allowed ...string) (*options, er
 	if o.offsets != nil && o.since != "" {
 		return nil, invalid("give WithOffsets or WithSince, not both")
 	}
-	o.sinceMoves = isRelative(o.since)
-	o.since = addZone(o.since, false)
-	o.until = addZone(o.until, true)
 	return o, nil
 }
 

@@ -359,6 +359,16 @@ func (s logSink) Write(line []byte) (int, error) {
 	return len(line), s.producer.Flush(s.ctx)
 }
 
+// Send runs for each record, so work for the options of other calls would slow it several times.
+func TestSendAllocatesOnlyForItsOptions(t *testing.T) {
+	producer, ctx := must(serve(t, acknowledge).NewProducer()), patient(t)
+	count := testing.AllocsPerRun(10000, func() { succeed(t, producer.Send(ctx, record, logbroker.WithKey(record))) })
+	succeed(t, producer.Close(ctx))
+	if count > 3 {
+		t.Errorf("each Send makes %v allocations", count)
+	}
+}
+
 func TestTheLoggerMayWriteToAProducerInAnOutage(t *testing.T) {
 	var stored store
 	var requests atomic.Int32
