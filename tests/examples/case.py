@@ -216,7 +216,8 @@ class Case:
 
     def processor_seconds(self) -> float:
         processes = list_processes(process.pid for process in self.processes)
-        return sum(int(ticks) for fields in processes.values() for ticks in fields[11:15]) / os.sysconf("SC_CLK_TCK")
+        times = slice(11, 13 if self.row.forks_for_records else 15)  # utime and stime, then the same of ended children
+        return sum(int(ticks) for fields in processes.values() for ticks in fields[times]) / os.sysconf("SC_CLK_TCK")
 
     def count_requests(self) -> int:
         """Counts the requests through the relay, plus the refused connections."""

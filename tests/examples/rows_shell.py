@@ -69,7 +69,7 @@ ROWS = [
         edits=JOB_HERE, command="sh example; status=$?; zcat all.gz; exit $status"),
     Row("each-record", Session(TOOL, "--exec ./job"), OneShot(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
-        edits=JOB_HERE, files={"job": "#!/bin/sh\nread -r record; echo $record"}, build="chmod +x job"),
+        edits=JOB_HERE, files={"job": "#!/bin/sh\nread -r record; echo $record"}, build="chmod +x job", forks_for_records=True),
     Row("rotation", Session(TOOL, "conv=fsync"), Follower(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         edits=JOB_HERE | SHORT_LINGER | {"/var/log/events.log": "/dev/stdout"}),
