@@ -10,12 +10,12 @@ broker_build=$build
 visibility=${BENCH_VISIBILITY:-written}
 
 # configure PARTITIONS [KEY=VALUE...]: the topic t and settings for [log]. Retention bounds the disk space. $workers, $http and
-# $connections set those keys, and so does $visibility. $topic_count adds the topics t1, t2 and so on.
+# $max_connections set those keys, and so does $visibility. $topic_count adds the topics t1, t2 and so on.
 # With $neighbours there are two workers: the topic "near" shares that of t, and "far" has the other one.
 configure() {
 	local count=${neighbours:+2}
 	printf '%s\n' '[broker]' listen=127.0.0.1:0 "http=${http:-off}" control=control.sock data_dir=data \
-	    "workers=${workers:-${count:-auto}}" "max_connections=${connections:-11000}" max_fetch_wait=1h \
+	    "workers=${workers:-${count:-auto}}" "max_connections=${max_connections:-11000}" max_fetch_wait=1h \
 	    '[topics]' "t=$1" ${neighbours:+near=1 far=1} >broker.ini
 	seq -f "t%g=$1" $((${topic_count:-1} - 1)) >>broker.ini
 	printf '%s\n' '[log]' "visibility=$visibility" "${@:2}" >>broker.ini

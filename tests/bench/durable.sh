@@ -131,7 +131,7 @@ post_widely() {
 
 # With more connections, a descriptor limit below that of the shipped unit would spread the topic.
 compare_wide() {
-	local connections=1000
+	local max_connections=1000
 	alternate_durably 'raw redis-events 64 1000 0' 'broker: with_topics 1 1000 post_widely'
 	show_rates "POST of 200 B x 1, 64 clients, to a random partition of 1,000, $long_seconds s" '>=1.2x'
 }
