@@ -25,7 +25,7 @@ suites += %D%/test_client %D%/test_space
 suites += %D%/test_history
 %C%_test_checkpoint_SOURCES = \
 	%D%/test_checkpoint.c client/tool/checkpoint.h client/tool/checkpoint.c client/shared/tool.h client/shared/tool.c \
-	client/tool/selection.h client/tool/selection.c
+	client/tool/links.h client/tool/links.c client/tool/selection.h client/tool/selection.c
 %C%_test_checkpoint_LDADD = libclient.a $(LDADD)
 %C%_test_framing_SOURCES = \
 	%D%/test_framing.c client/shared/framing.h client/shared/framing.c client/shared/json.h client/shared/json.c \
