@@ -2,7 +2,6 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -15,11 +14,11 @@
 #include "client/shared/output.h"
 #include "client/tool/account.h"
 #include "client/tool/expect.h"
+#include "client/tool/lines.h"
 #include "client/tool/underway.h"
 #include "client/tool/verb.h"
 #include "common/clock.h"
 #include "common/codec.h"
-#include "common/signature.h"
 
 enum {
 	PRODUCE_TURN_BYTES = 64 * 1024,			/* of input between two looks at the connection */
@@ -268,96 +267,15 @@ take_bad_input(struct produce *produce, const char *input, struct framing_reader
 	reject_record(produce, input, problem, skipped);
 }
 
-/* What an input of lines has shown so far. */
-struct lines_seen {
-	bool mark, blank, skipped;
-	uint8_t first;		/* the first byte of the first line that is not blank, or 0 */
-};
-
-static size_t
-skip_blanks(const struct framing_record *line, size_t at)
-{
-	while (at < line->size && isspace(line->payload[at]))
-		at++;
-	return at;
-}
-
-/* Refuses an input that is probably not made of lines, unless --framing says that it is. */
-static void
-doubt_input(struct produce *produce, const char *input, const char *doubt)
-{
-	if (produce->options->framed)
-		return;
-	tool_say("%s: %s; to send its lines unchanged, give --framing lines", input, doubt);
-	produce->input_bad = true;
-}
-
-/* Indented JSON begins with a line that has only opening brackets. The line is not blank at `at`. */
-static void
-check_first_line(struct produce *produce, const char *input, const struct framing_record *line, size_t at)
-{
-	for (size_t i = at; i < line->size; i = skip_blanks(line, i + 1))
-		if (line->payload[i] != '[' && line->payload[i] != '{')
-			return;
-	if (line->payload[at] == '[')
-		doubt_input(produce, input, "this JSON array spans lines (split it with jq -c '.[]')");
-	else
-		doubt_input(produce, input, "this JSON object spans lines (join them with jq -c ., or use --framing none)");
-}
-
-/* Warns once of each: a consumer that parses JSON would stop at a byte order mark or a blank line, at every start. */
-static void
-check_line(struct produce *produce, const char *input, const struct framing_record *line, struct lines_seen *seen)
-{
-	size_t at = signature_bom_bytes(line->payload, line->size);
-	bool had_blank_json = seen->blank && seen->first == '{';
-
-	if (at > 0 && !seen->mark)
-		tool_say("%s: a line begins with a byte order mark (remove it with sed 's/^\\xef\\xbb\\xbf//'); "
-		    "sending it unchanged", input);
-	seen->mark |= at > 0;
-	at = skip_blanks(line, at);
-	if (at == line->size) {
-		seen->blank = true;
-	} else if (seen->first == 0) {
-		seen->first = line->payload[at];
-		check_first_line(produce, input, line, at);
-	}
-	if (seen->blank && seen->first == '{' && !had_blank_json && !produce->input_bad)
-		tool_say("%s: a blank line is not JSON (remove such lines with grep '[^[:space:]]'); sending it unchanged", input);
-}
-
-/* A blank line that contains the delimiter, such as a tab, has an empty key. */
-static bool
-is_empty_without_key(const struct options *options, const struct framing_record *line)
-{
-	const char *delimiter = options->key_delimiter;
-
-	if (delimiter == NULL || options->framing != FRAMING_LINES)
-		return false;
-	return skip_blanks(line, signature_bom_bytes(line->payload, line->size)) == line->size &&
-	    memmem(line->payload, line->size, delimiter, strlen(delimiter)) == NULL;
-}
-
-static void
-skip_empty_line(const char *input, struct lines_seen *seen)
-{
-	if (!seen->skipped)
-		tool_say("%s: skipping empty lines, because they have no key", input);
-	seen->skipped = true;
-}
-
 /* Sends the record, unless it must be skipped or ends the reading. */
 static void
-examine_record(struct produce *produce, const char *input, struct framing_record *record, struct lines_seen *seen)
+examine_record(struct produce *produce, const char *input, struct framing_record *record, struct lines *lines)
 {
 	enum framing framing = produce->options->framing;
 
 	produce->record_number++;	/* also for an empty line, so that messages count lines as an editor does */
-	if (is_empty_without_key(produce->options, record)) {
-		skip_empty_line(input, seen);
+	if (framing == FRAMING_LINES && lines_skip_empty(lines, record))
 		return;
-	}
 	/* The signal may have killed the writing program inside this record. */
 	if (tool_stopped() && (record->unterminated || framing == FRAMING_NONE)) {
 		produce->drains = false;
@@ -367,12 +285,10 @@ examine_record(struct produce *produce, const char *input, struct framing_record
 		reject_record(produce, input, record->warning, produce->options->skip_bad_records);
 		return;
 	}
-	if (record->warning != NULL && framing == FRAMING_LINES)
-		doubt_input(produce, input, record->warning);
+	if (framing == FRAMING_LINES)
+		produce->input_bad = !lines_check(lines, record);
 	else if (record->warning != NULL)
 		tool_say("%s: %s; sending it unchanged", input, record->warning);
-	if (framing == FRAMING_LINES && !produce->input_bad)
-		check_line(produce, input, record, seen);
 	if (produce->input_bad)
 		return;
 	if (record->unterminated)
@@ -383,14 +299,14 @@ examine_record(struct produce *produce, const char *input, struct framing_record
 static void
 send_records(struct produce *produce, const char *input, int fd, struct framing_reader *reader)
 {
-	struct lines_seen seen = { 0 };
+	struct lines lines = { .options = produce->options, .input = input };
 
 	while (going(produce)) {
 		struct framing_record record;
 
 		switch (framing_next(reader, &record)) {
 		case FRAMING_RECORD:
-			examine_record(produce, input, &record, &seen);
+			examine_record(produce, input, &record, &lines);
 			break;
 		case FRAMING_PAUSE:
 			output_flush(&produce->offsets);
