@@ -203,13 +203,18 @@ hold_record(struct produce *produce, const char *input, const struct framing_rec
 }
 
 static void
-say_bad_partition(struct produce *produce, const char *input)
+say_bad_partition(struct produce *produce, const char *input, int32_t partition)
 {
 	char problem[256];
 
-	snprintf(problem, sizeof(problem), "the member \"partition\" of record %" PRId64 " is not one from 0 to %d; "
-	    "change it, as with jq -c '.partition %%= %d', or choose one with -p", produce->record_number,
-	    produce->partition_count - 1, produce->partition_count);
+	if (partition == INT32_MAX)	/* see struct json_route */
+		snprintf(problem, sizeof(problem), "the member \"partition\" of record %" PRId64 " must be a number from 0 to %d, "
+		    "without quotes; change it, as with jq -c '.partition |= tonumber', or choose one with -p",
+		    produce->record_number, produce->partition_count - 1);
+	else
+		snprintf(problem, sizeof(problem), "the member \"partition\" of record %" PRId64 " is not one from 0 to %d; "
+		    "change it, as with jq -c '.partition %%= %d', or choose one with -p", produce->record_number,
+		    produce->partition_count - 1, produce->partition_count);
 	reject_record(produce, input, problem, produce->options->skip_bad_records);
 }
 
@@ -239,7 +244,7 @@ take_record(struct produce *produce, const char *input, struct framing_record *r
 	if (!has_key || record->size == 0)
 		say_bad_record(produce, input, record, has_key);
 	else if (record->route.partition >= produce->partition_count)
-		say_bad_partition(produce, input);
+		say_bad_partition(produce, input, record->route.partition);
 	else
 		produce->take(produce, input, record, key, key_bytes);
 }

@@ -115,6 +115,8 @@ a_partition_that_is_no_number_is_a_bad_record() {
 	    has_status 7 logbroker produce --framing jsonl --on-bad-record skip t 2>produce.err
 	grep -q '5 bad records skipped' produce.err
 	[ "$(list_partitions t)" = '|||x' ]
+	echo '{"partition":"1","payload":"x"}' | has_status 2 logbroker produce --framing jsonl t 2>produce.err
+	grep -q '"partition" of record 1 must be a number from 0 to 3, without quotes' produce.err
 	stop_broker
 }
 
