@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 #include "common/spelling.h"
@@ -115,8 +116,11 @@ const char *
 verb_format_seek(const struct options *options, const char *path)
 {
 	static char command[2 * 4 * PATH_MAX + 64];
-	char *to = stpcpy(command, "logbroker seek");
+	char absolute[PATH_MAX], *to = stpcpy(command, "logbroker seek");
 
+	/* The user may run the command in another directory, for example after reading a service's log. */
+	if (path[0] != '/' && realpath(path, absolute) != NULL)
+		path = absolute;
 	if (strcmp(options->address, "127.0.0.1:9092") != 0)
 		to = put_option(to, " -b ", options->address);
 	put_option(to, " --checkpoint ", path);

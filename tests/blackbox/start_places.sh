@@ -90,7 +90,7 @@ removed_records_of_an_added_partition_are_a_gap() {
 	fails_with_8 't/1 at offset 0: 50 records are gone' consume --checkpoint timed --since 1h
 	fails_with_8 't/1 at offset 0: 50 records are gone' consume --checkpoint pos
 	fails_with_8 't/1 at offset 0: 50 records are gone' consume --checkpoint pos
-	sh -c "$(sed -n 's/.*to skip only these, run //p' job.err) --apply" >out 2>seek.err
+	env -C / sh -c "$(sed -n 's/.*to skip only these, run //p' job.err) --apply" >out 2>seek.err
 	prints new consume --checkpoint pos
 	prints new consume --checkpoint skipping --on-gap earliest
 	grep -q 't/1: skipped 50 records' job.err
