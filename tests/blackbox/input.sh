@@ -89,7 +89,8 @@ an_export_keeps_its_partitions() {
 	[ "$(list_partitions copy)" = "$(list_partitions t)" ]
 	logbroker produce --framing jsonl one exported
 	[ "$(logbroker consume one | wc -l)" -eq 3000 ]
-	grep '"partition":2' exported | has_status 2 logbroker produce --framing jsonl narrow 2>produce.err
+	grep '"partition":2' exported >third
+	has_status 2 logbroker produce --framing jsonl narrow <third 2>produce.err
 	grep -q '"partition" of record 1 is not one from 0 to 1' produce.err
 	stop_broker
 }
