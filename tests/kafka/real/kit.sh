@@ -57,7 +57,7 @@ allow() {
 new_topic() {
 	topic=t$BASHPID-$RANDOM
 	partitions=$1
-	topics=$(printf '%s\n' "$topic = $1" '[log]' "${@:2}")
+	topics=$(printf '%s\n' "$topic = $1" "${2:+[log]}" "${@:2}")
 }
 
 start_broker_three_days_ago() {
