@@ -311,9 +311,10 @@ describe("the live page", { concurrency: 6 }, () => {
 		const broker = await Broker.create(test, "orders = 1\n[gateway]\nlisten = 127.0.0.1:0", "show_readers = yes");
 		await broker.produce("orders", 0, 500);
 		await broker.read("mailer", "orders", [0]);
-		const { gateway } = await (await fetch(`${broker.url}status.json`)).json();
-		process.kill(gateway.pid, "SIGKILL");
 		await withPage(broker.url, {}, async (page) => {
+			await see(page, FIRST_CONSUMER, /^mailer/); // The gateway lists a reader only after its answer.
+			const { gateway } = await (await fetch(`${broker.url}status.json`)).json();
+			process.kill(gateway.pid, "SIGKILL");
 			await see(page, FIRST_CONSUMER, /^mailergoneorders50000 of 1 partition/);
 			await broker.trim("orders");
 			await see(page, "#sentence", "unread records of orders/0 were removed");
