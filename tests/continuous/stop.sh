@@ -10,6 +10,11 @@ has_logged() {
 	grep -qE -- "$1" writer.err
 }
 
+# broker_is STATE: as the writer sees it. The supervisor repeats a page for a while if it was slow to render.
+broker_is() {
+	[ "$(curl -sS --unix-socket control.sock http://localhost/readyz)" = "$1" ]
+}
+
 # The writer exits with 0, and names the time of the broker's stop.
 ends_with_everything() {
 	local stop
@@ -362,6 +367,7 @@ a_move_during_an_outage_is_noticed() {
 	ln -sfn new data
 	start_broker
 	put 6 25
+	await broker_is ready
 	await_rounds 2
 	stop_broker
 	mv away dest
@@ -529,16 +535,12 @@ the_directory_of_a_removed_topic_is_not_new() {
 
 # ---- a broker that is still stopping ----
 
-is_stopping() {
-	curl -sS --unix-socket control.sock http://localhost/readyz | grep -qx stopping
-}
-
 # The broker's stop lasts until the file "disk" is removed.
 begin_a_slow_stop() {
 	printf hold >disk
 	put "$@"
 	signal_broker TERM
-	await is_stopping
+	await broker_is stopping
 }
 
 start_broker_with_a_slow_disk() {
