@@ -25,7 +25,7 @@ start_log_after_retention() {
 	seq 300000 | logbroker produce -a forced -p 0 "$topic"
 	await source_starts_after 200000
 	stop_broker
-	topics=$(grep -v -e ^retention -e ^segment <<<"$topics")
+	topics="$topic = $partitions"
 	start_broker_three_days_ago
 }
 
