@@ -406,11 +406,12 @@ START_TEST(bug_H7_a_long_start_asks_for_more_time)
 	manager_open("path");
 	procs_let_barriers(&broker, "cold");
 	broker_launch(&broker);
+	manager_wait("MiB of logs read", 0);
+	procs_let_barriers(&broker, "work");
 	ready = manager_wait("READY=1", 0);
 	ck_assert_int_ge(manager_count("EXTEND_TIMEOUT_USEC=", 0, ready), 1);
 	ck_assert_int_ge(manager_count("MiB of logs read", 0, ready), 1);
 	ck_assert_int_ge(manager_count("STATUS=starting: 0 of 1 workers serving", 0, ready), 1);
-	procs_let_barriers(&broker, "work");
 	broker_wait_ready(&broker);
 	session_end();
 	manager_close();
