@@ -65,7 +65,7 @@ END_TEST
 START_TEST(a_time_removes_nothing_younger)
 {
 	broker_start(&broker, &(struct broker_config){ .log = TEN_RECORDS, .in_memory = true });
-	run_script("put 0 9; between=$(date +%s.%N); put 10 19; says 0 'nothing to remove' t --before @$between --apply\n"
+	run_script("put 0 4; between=$(date +%s.%N); put 5 19; says 0 'nothing to remove' t --before @$between --apply\n"
 	    "await 'logbroker trim t --before now | grep -q \"0 to 19\"'; put 20 24; between=$(date +%s.%N); put 25 34\n"
 	    "says 0 'removed offsets 0 to 19' t --before @$between --apply; holds 20 34");
 	session_end();
