@@ -143,14 +143,15 @@ expect_rest(int fd, int32_t partition, int64_t to)
 
 /* ---- the broker -------------------------------------------------------------------------------------------------- */
 
-/* One topic "t"; `log` is more of [log]. */
+/* One topic "t"; `log` is more of [log]. A reader may stall for thousands of flushes, which take long on a busy disk. */
 static void
 start_in(bool memory, const char *mode, const char *topics, const char *log)
 {
 	static char lines[1024];
 
 	snprintf(lines, sizeof lines, "write_mode = %s\n%s", mode, log);
-	broker_start(&broker, &(struct broker_config){ .topics = topics, .log = lines, .in_memory = memory });
+	broker_start(&broker, &(struct broker_config){ .broker = "request_timeout = 1h\n", .topics = topics, .log = lines,
+	    .in_memory = memory });
 }
 
 static void
