@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs the programs of 1.13.0 and of the newest release with this build's broker and library, and goes back to the newest release.
+# Runs the programs of 1.13.0 and of the newest release with this build's broker and library, and goes back to both.
 # Needs the git history, from which it builds them once, in ${XDG_CACHE_HOME:-~/.cache}/logbroker/releases.
 #
 # shellcheck disable=SC2317 # check calls the functions
@@ -499,10 +499,13 @@ check_upgrade_and_way_back() {
 	check a_killed_mapped_log_opens_whole plain
 	check the_journals_of_the_release_are_replayed t
 	check the_journals_of_the_release_are_replayed a b
-	check the_release_leaves_a_later_journal_alone
 	check the_release_serves_a_log_with_a_dropped_record
 	check backups_and_times_work_across "$release"
 	check the_writers_continue_each_other
+}
+
+check_older_journal_format() {
+	check the_release_leaves_a_later_journal_alone
 }
 
 # check_release COMMIT FUNCTION: the function has the checks.
@@ -523,7 +526,9 @@ check log_lines_with_binary_bytes_are_stored
 check an_ndjson_line_with_two_arrays_stays_a_record
 check the_socket_for_records_is_no_control_socket
 check a_comment_in_the_ini_does_not_fail_a_backup "$build"
-check_release "$promised" check_programs
-[ "$newest" = "$promised" ] || check_release "$newest" check_programs
-check_release "$newest" check_upgrade_and_way_back
+for commit in "$promised" "$newest"; do
+	check_release "$commit" check_programs
+	check_release "$commit" check_upgrade_and_way_back
+done
+check_release "$promised" check_older_journal_format
 finish
