@@ -277,10 +277,10 @@ if [ -x "$build/loggateway" ]; then
 	check the_commands_for_a_json_topic_store_and_return_json
 	check json_applies_to_every_topic
 	check the_first_commands_of_the_readme_work
-	if python3 -c 'list[int]' 2>/dev/null; then
+	if lack=$("$top/tests/kit/runtimes.sh" python3); then
 		check the_first_program_of_the_readme_appends_and_reads
 	else
-		skip "no Python 3.9" the_first_program_of_the_readme_appends_and_reads
+		skip "$lack" the_first_program_of_the_readme_appends_and_reads
 	fi
 fi
 check its_topics_wait_for_no_flush

@@ -7,9 +7,8 @@ checks=0
 . "$srcdir/tests/kit/skip.sh"
 
 echo "Running suite(s): markdown"
-if command -v mandoc >/dev/null && command -v cmark-gfm >/dev/null &&
-    python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))' 2>/dev/null; then
+if lack=$("$srcdir/tests/kit/runtimes.sh" python3) && command -v mandoc >/dev/null && command -v cmark-gfm >/dev/null; then
 	exec python3 "$srcdir/tests/blackbox/markdown.py"
 fi
-skip "no mandoc, no cmark-gfm or no Python 3.10" markdown
+skip "${lack:-no mandoc or no cmark-gfm}" markdown
 echo "100%: Checks: $checks, Failures: 0, Errors: 0"

@@ -256,7 +256,7 @@ the_tool_reads_old_positions() {
 }
 
 check_positions() {
-	local language scratch=$scratch/positions
+	local language lack scratch=$scratch/positions
 	mkdir "$scratch"
 	if [ ! -x "$build/loggateway" ]; then
 		skip 'built without the gateway' the_tool_reads_old_positions old_positions_continue_in
@@ -264,10 +264,10 @@ check_positions() {
 	fi
 	check the_tool_reads_old_positions
 	for language in python go node; do
-		if python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))' && hash "${language/python/python3}"; then
+		if lack=$("$vectors/../kit/runtimes.sh" python3 "${language/python/python3}"); then
 			check old_positions_continue_in $language
 		else
-			skip "needs Python 3.10 or later, and $language" "old_positions_continue_in $language"
+			skip "$lack" "old_positions_continue_in $language"
 		fi
 	done
 }

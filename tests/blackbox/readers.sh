@@ -18,9 +18,9 @@ no_failure_or_signal_makes_a_reader_skip_a_record() {
 }
 
 echo "Running suite(s): readers"
-if python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+if lack=$("$here/../kit/runtimes.sh" python3); then
 	check no_failure_or_signal_makes_a_reader_skip_a_record "$@"
 else
-	skip 'needs Python 3.11' no_failure_or_signal_makes_a_reader_skip_a_record
+	skip "$lack" no_failure_or_signal_makes_a_reader_skip_a_record
 fi
 finish

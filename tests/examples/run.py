@@ -38,10 +38,9 @@ import time
 from collections.abc import Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from fnmatch import fnmatch
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from types import ModuleType
-from typing import TypeVar
 
 sys.dont_write_bytecode = True
 
@@ -53,7 +52,6 @@ from mishaps import MISHAPS  # noqa: E402
 from table import Row  # noqa: E402
 from verdict import judge  # noqa: E402
 
-T = TypeVar("T")
 HERE = Path(__file__).resolve().parent
 CASE_SECONDS = 600
 CASES_PER_PROCESSOR = 14  # the cases mostly wait
@@ -132,7 +130,7 @@ def print_table(cells: dict[tuple[str, str], str]) -> None:
         print("|", "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
 
 
-def choose(cases: dict[str, T], patterns: list[str]) -> list[T]:
+def choose[T](cases: dict[str, T], patterns: list[str]) -> list[T]:
     """Returns the cases whose names match. Either side of a pattern's colon may be empty, but the mishap calm must be named."""
     chosen: set[str] = set()
     for pattern in patterns or [":"]:
@@ -144,9 +142,17 @@ def choose(cases: dict[str, T], patterns: list[str]) -> list[T]:
     return [case for name, case in cases.items() if name in chosen]
 
 
+@cache
+def explain_lack(program: str) -> str:
+    """Returns nothing if the program is installed and new enough."""
+    if program in ("python3", "go", "node"):
+        return subprocess.run([TOP / "tests/kit/runtimes.sh", program], stdout=subprocess.PIPE, text=True).stdout.strip()
+    return "" if shutil.which(program) else f"no {program}"
+
+
 def can_run(name: str, obstacle: str, needs: Iterable[str]) -> bool:
-    """Reports the case as skipped if there is an obstacle, or if a program that it needs is missing."""
-    if reason := obstacle or ", ".join(f"no {program}" for program in needs if not shutil.which(program)):
+    """Reports the case as skipped if there is an obstacle, or if a program that it needs is missing or too old."""
+    if reason := obstacle or ", ".join(filter(None, map(explain_lack, needs))):
         print(f"SKIPPED {name}: {reason}")
     return not reason
 

@@ -16,10 +16,10 @@ if command -v curl >/dev/null; then
 else
 	skip 'curl is not installed' periods_over_http
 fi
-if command -v python3 >/dev/null; then
+if lack=$("$(dirname "$0")/../kit/runtimes.sh" python3); then
 	readers+=(python)
 else
-	skip 'python3 is not installed' periods_in_a_library
+	skip "$lack" periods_in_a_library
 fi
 
 supervisor_with_badsync() {

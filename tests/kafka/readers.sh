@@ -148,15 +148,19 @@ source=$(realpath "$(dirname "$0")/../..")
 check_together a_follower_gathers_records
 check_together a_record_waits_only_for_the_linger
 check_together a_report_without_kafka_is_incomplete
-if [ "${WITH_GATEWAY:-}" != no ] && hash curl python3; then
+if [ "${WITH_GATEWAY:-}" != no ] && hash curl; then
 	check_together a_reader_gets_the_records_before_a_gap_and_then_its_end
 	check_together a_position_in_a_gap_is_valid
 	check_together a_plain_get_does_not_end_at_a_gap
 	check_together skippable_gaps_changes_nothing
 	check_together a_period_that_ends_before_a_gap_is_complete
 	check_together a_stream_names_a_gap_that_appears_later
-	check_together a_consumer_names_the_command_that_passes_a_gap
+	if lack=$("$source/tests/kit/runtimes.sh" python3); then
+		check_together a_consumer_names_the_command_that_passes_a_gap
+	else
+		skip "$lack" a_consumer_names_the_command_that_passes_a_gap
+	fi
 else
-	skip 'needs loggateway, curl and python3' "${0##*/}"
+	skip 'needs loggateway and curl' "${0##*/}"
 fi
 finish_together
