@@ -5,16 +5,11 @@
 
 kit=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 top=${kit%/tests/*}
-PATH=$build:/usr/bin:$PATH	# Debian's Python has its confluent-kafka
+# shellcheck source=tests/kit/python.sh
+. "$top/tests/kit/python.sh"
+use_venv confluent-kafka==2.16.2 || exit
+PATH=$build:$PATH
 export PYTHONPATH=$top/client/python:$top/tests/examples PYTHONDONTWRITEBYTECODE=1
-
-# use_client debian|recent: the recent confluent-kafka is installed once, in the build directory.
-use_client() {
-	local recent=$build/confluent-kafka-2.16
-	[ "$1" = recent ] || return 0
-	[ -d "$recent" ] || python3 -m pip install -q --disable-pip-version-check --target "$recent" confluent-kafka==2.16.2
-	PYTHONPATH=$recent:$PYTHONPATH
-}
 
 client() {
 	KAFKA_SERVERS=$kafka_servers python3 "$kit/client.py" "$@"

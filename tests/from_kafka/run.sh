@@ -1,5 +1,5 @@
 #!/bin/bash
-# client/examples/from_kafka.py and logbroker-from-kafka(7), with librdkafka's mock cluster and Debian's confluent-kafka.
+# client/examples/from_kafka.py and logbroker-from-kafka(7), with librdkafka's mock cluster.
 # The mock has no transactions; tests/kafka/real/from_kafka.sh has those cases.
 #
 #   LOGBROKER_BUILD=DIR tests/from_kafka/run.sh [CHECK [ARGUMENT...]]

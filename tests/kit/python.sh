@@ -13,7 +13,7 @@ use_venv() {
 		flock 9
 		[ ! -e "$venv/installed" ] || exit 0
 		python3 -m venv "$venv" && "$venv/bin/pip" install -q --disable-pip-version-check "$1" && touch "$venv/installed"
-	) 9<"$venv" && PATH=$venv/bin:$PATH
+	) 9>"$venv.lock" && PATH=$venv/bin:$PATH
 }
 
 # copy_python ROOT: Debian has no Python 3.15, so a guest gets this machine's, which must be relocatable.

@@ -7,14 +7,12 @@
 # shellcheck source=tests/from_kafka/kit.sh
 . "$(dirname "$0")/../../from_kafka/kit.sh"
 
-# begin CLIENT TOPIC: Debian's client is too old for this node's SCRAM.
+# begin TOPIC
 begin() {
-	local -A mechanisms=([recent]=SCRAM-SHA-512 [debian]=PLAIN)
-	use_client "$1"
-	topic=$2
-	export KAFKA_TOPIC=$2
+	topic=$1
+	export KAFKA_TOPIC=$1
 	prepare 4
-	write_settings "$secret" "${mechanisms[$1]}"
+	write_settings "$secret" SCRAM-SHA-512
 	: >ledger
 }
 
@@ -23,7 +21,7 @@ write_to_kafka() {
 }
 
 two_groups_move_with_the_listed_rights() {
-	begin recent orders
+	begin orders
 	kafka_topic orders 3
 	allow --topic orders --operation Read
 	allow --group billing --group audit --operation Describe
@@ -33,7 +31,7 @@ two_groups_move_with_the_listed_rights() {
 }
 
 each_missing_right_is_named() {
-	begin "$1" "rights-$1"
+	begin rights
 	kafka_topic "$topic" 3
 	leave_out_empty_values
 	write_to_kafka 3000 >>ledger
@@ -46,16 +44,16 @@ each_missing_right_is_named() {
 	stops_with 'group shipping.*the right Describe' copy --group shipping
 }
 
-# a_failed_login_is_explained CLIENT EDIT PATTERN: sed makes this edit in the settings.
+# a_failed_login_is_explained EDIT PATTERN: sed makes this edit in the settings.
 a_failed_login_is_explained() {
-	begin "$1" orders
-	sed -i "$2" kafka.conf
-	stops_with "$3" copy
+	begin orders
+	sed -i "$1" kafka.conf
+	stops_with "$2" copy
 	has_status 1 grep -F "$secret" stop.err
 }
 
 a_login_that_fails_after_the_start_is_explained() {
-	begin recent revoked
+	begin revoked
 	kafka_topic "$topic" 1
 	allow --topic "$topic" --operation Read
 	write_to_kafka 1 >>ledger
@@ -79,7 +77,7 @@ has_lost_its_first_value() {
 # The settings arrive one by one, as from a provider's web page. The unprepared topic shows that the cleaner has run.
 the_preparation_keeps_the_records_of_a_compacted_topic() {
 	local setting settings=(cleanup.policy=compact segment.ms=1000 max.compaction.lag.ms=1000)
-	begin recent compacted
+	begin compacted
 	kafka_topic compacted 1 "${settings[@]}"
 	send_old_values 1
 	for setting in $(print_page Display retention.ms); do
@@ -98,12 +96,10 @@ start_secure_node "$scratch" log.{cleaner.backoff,retention.check.interval,initi
 kafka_tool ConfigCommand --bootstrap-server "$kafka_servers" --alter --user test \
     --add-config "SCRAM-SHA-512=[password=$secret]" >/dev/null || exit
 check two_groups_move_with_the_listed_rights
-check each_missing_right_is_named recent
-check each_missing_right_is_named debian
-check a_failed_login_is_explained recent "s/password=/&wrong/; s/servers=/&127.0.0.2:$(free_ports 1),/" 'invalid credentials'
-check a_failed_login_is_explained recent /ssl.ca.location/d 'certificate verify failed'
-check a_failed_login_is_explained recent /security.protocol/d security.protocol
-check a_failed_login_is_explained debian s/PLAIN/SCRAM-SHA-512/ 'SCRAM needs librdkafka 2.6.1'
+check each_missing_right_is_named
+check a_failed_login_is_explained "s/password=/&wrong/; s/servers=/&127.0.0.2:$(free_ports 1),/" 'invalid credentials'
+check a_failed_login_is_explained /ssl.ca.location/d 'certificate verify failed'
+check a_failed_login_is_explained /security.protocol/d security.protocol
 check a_login_that_fails_after_the_start_is_explained
 check the_preparation_keeps_the_records_of_a_compacted_topic
 finish

@@ -1,5 +1,5 @@
 #!/bin/bash
-# The move of logbroker-from-kafka(7) from a real node, with Debian's confluent-kafka and with a recent one.
+# The move of logbroker-from-kafka(7) from a real node.
 #
 # shellcheck disable=SC2317 # check and move call the functions
 # shellcheck source=tests/kafka/real/kit.sh
@@ -7,9 +7,8 @@
 # shellcheck source=tests/from_kafka/kit.sh
 . "$(dirname "$0")/../../from_kafka/kit.sh"
 
-# begin CLIENT: the page names the topic, so each check has its own node.
+# The page names the topic, so each check has its own node.
 begin() {
-	use_client "$1"
 	start_cluster 1 transaction.state.log.{replication.factor,min.isr,num.partitions}=1
 	kafka_topic orders 3
 	prepare 4
@@ -32,15 +31,15 @@ double_partitions() {
 	await run_kcat -Q -t orders:5:-1 >/dev/null 2>&1
 }
 
-# two_groups_move CLIENT FORM KILLS
+# two_groups_move FORM KILLS
 two_groups_move() {
-	begin "$1"
+	begin
 	send_history removed 3000
 	write_to_kafka 10000 >>ledger
 	double_partitions
 	write_to_kafka 10000 >>ledger
-	move "$2" "$3"
-	echo "kafka: from_kafka: $1 client, $2: $(wc -l <ledger) records, each once and in order, through $3 kills"
+	move "$1" "$2"
+	echo "kafka: from_kafka: $1: $(wc -l <ledger) records, each once and in order, through $2 kills"
 }
 
 # The ranges end with markers, so the first message after them is a new record.
@@ -56,7 +55,7 @@ copy_while_kafka_gets_records() {
 }
 
 an_open_transaction_prevents_a_position() {
-	begin "$1"
+	begin
 	leave_out_empty_values
 	write_to_kafka 500 >>ledger
 	send_history open 100 >committed &
@@ -82,7 +81,7 @@ an_open_transaction_prevents_a_position() {
 
 # The small buffer keeps most of the history in Kafka while the node is down.
 the_copy_waits_for_a_killed_node() {
-	begin "$1"
+	begin
 	leave_out_empty_values
 	write_to_kafka 10000 >>ledger
 	adapt 'STEP_BYTES = 3_000; BUFFER_BYTES = 300_000; TIMEOUT_SECONDS = 300'
@@ -96,10 +95,8 @@ the_copy_waits_for_a_killed_node() {
 	replay_has_the_ledger plain
 }
 
-check two_groups_move recent envelope 30
-check two_groups_move debian plain 30
-for version in recent debian; do
-	check an_open_transaction_prevents_a_position $version
-	check the_copy_waits_for_a_killed_node $version
-done
+check two_groups_move envelope 30
+check two_groups_move plain 30
+check an_open_transaction_prevents_a_position
+check the_copy_waits_for_a_killed_node
 finish

@@ -22,18 +22,16 @@ copy_history() {
 	KAFKA_TOPIC=history-$1 client fill 1000
 	read -r last_seconds _ < <(measure "${command[@]}" --last)
 	has_records $(($1 + 1000))
-	echo "kafka: from_kafka: $version client, $1 records: $seconds s, $mib MiB; 1,000 more with --last: $last_seconds s"
+	echo "kafka: from_kafka: $1 records: $seconds s, $mib MiB; 1,000 more with --last: $last_seconds s"
 }
 
-# the_copy_keeps_its_limits CLIENT SECONDS
 the_copy_keeps_its_limits() {
-	local version=$1 seconds mib last_seconds small_mib small_last_seconds
-	use_client "$version"
+	local seconds mib last_seconds small_mib small_last_seconds
 	prepare 8
 	copy_history 100000
 	small_mib=$mib small_last_seconds=$last_seconds
 	copy_history 1000000
-	awk "BEGIN { exit !($seconds <= $2 && $mib <= 1.25 * $small_mib && $last_seconds <= $small_last_seconds + 1) }"
+	awk "BEGIN { exit !($seconds <= 30 && $mib <= 1.25 * $small_mib && $last_seconds <= $small_last_seconds + 1) }"
 }
 
 start_shared_node
@@ -45,6 +43,5 @@ sync
 began=$SECONDS
 topic=history-1000000 read_kafka -o beginning >/dev/null
 echo "kafka: from_kafka: kcat reads 1000000 records in $((SECONDS - began)) s"
-check the_copy_keeps_its_limits recent 30
-check the_copy_keeps_its_limits debian 120
+check the_copy_keeps_its_limits
 finish
