@@ -15,7 +15,7 @@ print_orders() {
 
 # run_postgres_side PROGRAM ARGUMENT...
 run_postgres_side() {
-	PYTHONPATH=$loader_top/client/python:$loader_top/client/examples /usr/bin/python3 -B "$loader_top/tests/bench/$1" "${@:2}"
+	PYTHONPATH=$loader_top/client/python:$loader_top/client/examples python3 -B "$loader_top/tests/bench/$1" "${@:2}"
 }
 
 # time_loading SIDE FILE [indexed]

@@ -7,13 +7,14 @@ set -u
 . "$(dirname "$0")/common.sh"
 tutorial=logbroker-tutorial.7
 operations=logbroker-operations.7
+venv=$scratch/venv
 more_topics=$'orders = 6\nfailed = 1'
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$top/client/python
 
 # print_recipe PAGE TEXT: prints the display that contains TEXT, for $gateway and this directory.
 print_recipe() {
 	PYTHONPATH=$top/tests/examples python3 -c 'import sys, manual; print(manual.Display(*sys.argv[1:]).text(), end="")' "$@" |
-	    sed -E "s,//[a-z0-9.]+:9[01]94/,//$gateway/,; s,/(opt|var/lib|etc/systemd/system)/,./,g" |
+	    sed -E "s,/opt/logbroker-venv,$venv,; s,//[a-z0-9.]+:9[01]94/,//$gateway/,; s,/(opt|var/lib|etc/systemd/system)/,./,g" |
 	    sed "s,/usr/share/logbroker,$top/client,; s/Path.home()/Path()/"
 }
 
@@ -57,13 +58,15 @@ systemctl() {
 		fi
 		if [[ $1 =~ enable|start ]]; then
 			read -ra command < <(sed -n "s/%i/${unit#*@}/; s/^ExecStart=//p" mailer@.service)
-			env "$(sed -n 's/^Environment=//p' mailer@.service)" "${command[@]}" >>"$unit.out" 2>"$unit.err" &
+			env -u PYTHONPATH "${command[@]}" >>"$unit.out" 2>"$unit.err" &
 			echo $! >"$unit.pid"
 		fi
 	done
 }
 
+# The checks share one virtual environment.
 install_mailer() {
+	[ -e "$venv" ] || type_commands '-m venv' >installed
 	choose_own_address
 	start_gateway
 	print_recipe $operations send_mail >mailer.py

@@ -26,21 +26,23 @@ hide_times() {
 a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas() {
 	local example python
 	python=$(python3 -c 'import sys; print(sys.executable)')
+	mkdir bin
+	ln -s "$python" bin/python3.15
 	choose_own_address
 	ln -s "$build" build
 	ln -s "$top/client" client
 	print_first_steps >steps
 	sed -n 's/^\$ //p' steps >commands
-	export PATH=/usr/bin:/bin no_proxy='*'
+	export PATH=$PWD/bin:/usr/bin:/bin no_proxy='*'
 	eval "$(sed -n 1p commands)"
 	TMPDIR=. sh -c "exec $(sed -n 2p commands)" >broker.out 2>broker.err &
 	broker=$!
 	await grep -qs '^Ctrl-C' broker.out
 	sh -ec "$(tail -n +3 commands)" | hide_times | diff <(grep -v '^\$ ' steps | hide_times) -
-	eval "$(print_example PYTHONPATH $page | sed 's/^\$ //')"
+	no_proxy='' eval "$(print_example '-m venv' $page | sed 's/^\$ //; s/\\(ti/./')" >installed
 	for example in 'key=str(key)' read_json; do
 		print_example "$example" $page | sed "s/127.0.0.1/$host/" |
-		    PYTHONPATH=$PYTHONPATH:$tools/pandas timeout 120 "$python" -B - >printed
+		    PYTHONPATH=$tools/pandas timeout 120 python3 -B - >printed
 	done
 	grep -qxF '[1002 rows x 2 columns]' printed
 	stop_broker

@@ -253,7 +253,7 @@ FILES = {
     "mailer.py": Display(PAGE, "def send_mail"),
     "totals.py": Display(PAGE, "GUARD"),
     "daily.sh": Display(PAGE, "flock"),
-    "crontab": Display(PAGE, "python3 mailer.py"),
+    "crontab": Display(PAGE, "bin/python mailer.py"),
     "daily-crontab": Display(PAGE, "sh daily.sh"),
     "first-day": Commands(PAGE, "yesterday"),
     "curl": Commands(PAGE, "curl --retry"),
@@ -265,7 +265,7 @@ COMPILE_DISK = '${CC:-gcc} -std=c11 -D_GNU_SOURCE -O2 -o caching-disk "$TOP/test
 
 def make_row(name: str, role: Role, build: str = "", needs: tuple[str, ...] = (), devices: tuple[str, ...] = ()) -> Row:
     return Row(f"tutorial-{name}", Display(PAGE, "Flask"), role, expect(drill=SURVIVES), file="shop.py", files=dict(FILES),
-               edits={"/usr/share/logbroker": f"{TOP}/client"}, build=f"{INSTALL_FLASK}\n{build}",
+               edits={"logbroker-venv/bin/python": "python3"}, build=f"{INSTALL_FLASK}\n{build}",
                needs=("curl", "sqlite3", *needs), devices=devices, costly=True, topic="orders", partitions=2,
                ini="[topic orders]\ncontent_type = application/json")
 

@@ -107,8 +107,8 @@ class Shop:
         self.services[name] = self.start(name, f"exec python3 {command}")
 
     def start_cron_job(self) -> Process:
-        setting, job = Path("crontab").read_text().splitlines()
-        return self.start("cron", f"exec {job.split(maxsplit=5)[5]}", CRON_HOME, **dict([setting.split("=")]))
+        job = Path("crontab").read_text().split(maxsplit=5)[5]
+        return self.start("cron", f"exec {job}", CRON_HOME)
 
     def start_daily(self, command: str = "{job}", kill_after: str = "") -> Process:
         job = Path("daily-crontab").read_text().split(maxsplit=5)[5].strip()

@@ -19,7 +19,7 @@ keep_running() {
 		database='postgresql://?options=-cdefault_transaction_isolation%3Drepeatable%5C%20read'
 		[[ $name != *1 ]] || database=$pooled
 		case $name in
-		writer*) /usr/bin/python3 "$here/writer.py" 2>>writers.log & ;;
+		writer*) python3 "$here/writer.py" 2>>writers.log & ;;
 		relay*) start_relay ;;
 		loader*) start_loader ;;
 		esac

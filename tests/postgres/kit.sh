@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced by the tests in this folder, which start in the build directory. They use Debian's psycopg.
+# Sourced by the tests in this folder, which start in the build directory.
 set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/../clients/common.sh"
@@ -35,7 +35,7 @@ with_servers() {
 }
 
 start_loader() {
-	/usr/bin/python3 "$program" "http://$gateway/topics/${topic:-orders}" "${database:-}" "${table:-orders}" "$@" \
+	python3 "$program" "http://$gateway/topics/${topic:-orders}" "${database:-}" "${table:-orders}" "$@" \
 	    2>>loader.err &
 	loader=$!
 }
@@ -71,7 +71,7 @@ gives() {
 # print_commands TEXT [PAGE]
 print_commands() {
 	print_example "$1" "${2:-$manual}" |
-	    sed "s/^\$ //; s/\\\\(aq/'/g; s/127.0.0.1:9194/$gateway/; s,python3 ,/usr/bin/python3 $top/,"
+	    sed "s/^\$ //; s/\\\\(aq/'/g; s/127.0.0.1:9194/$gateway/; s,python3 ,python3 $top/,"
 }
 
 type_commands() {
@@ -82,8 +82,9 @@ type_commands() {
 start_service() {
 	local command
 	command=$(sed -n '/^ExecStart=/{N;s///;p}' "$top/client/examples/$1.service" |
-	    sed "s,/opt,$top/client/examples,; s/localhost:[0-9]*/$gateway/; s/dbname=[a-z]*/dbname=$PGDATABASE/")
-	PGUSER=$1 bash -c "exec /usr/bin/$command" 2>"$1.err" &
+	    sed "s,/opt/logbroker-venv/bin/,,; s,/opt,$top/client/examples," |
+	    sed "s/localhost:[0-9]*/$gateway/; s/dbname=[a-z]*/dbname=$PGDATABASE/")
+	PGUSER=$1 bash -c "exec $command" 2>"$1.err" &
 }
 
 set_isolation() {
@@ -129,7 +130,7 @@ kill_postgres() {
 } 2>/dev/null
 
 start_relay() {
-	/usr/bin/python3 "$relay_program" "http://$gateway/topics/${topic:-orders}" "${database:-}" "${table:-outbox}" \
+	python3 "$relay_program" "http://$gateway/topics/${topic:-orders}" "${database:-}" "${table:-outbox}" \
 	    2>>relay.err &
 	# shellcheck disable=SC2034 # for the tests
 	relay=$!

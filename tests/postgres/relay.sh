@@ -90,7 +90,7 @@ a_record_keeps_its_data_and_goes_to_the_partition_of_its_key() {
 }
 
 the_hash_matches_the_vectors() {
-	/usr/bin/python3 - "$top/tests/vectors/partitioner-fnv1a.tsv" <<-'END'
+	python3 - "$top/tests/vectors/partitioner-fnv1a.tsv" <<-'END'
 	import sys, relay_postgres
 	rows = [line.split("\t") for line in open(sys.argv[1], encoding="utf-8") if line[0] != "#"]
 	assert rows and all(relay_postgres.hash_key(bytes.fromhex(row[0])) == int(row[1]) for row in rows)

@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Runs Debian's PostgreSQL and PgBouncer in a scratch directory, on Unix sockets only. Installing them would start services.
 
+# shellcheck source=tests/kit/python.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../kit/python.sh"
+
 # Fetches the packages into the current directory. Private package lists replace missing or old ones.
 download_postgres() {
 	local lists=(-o "Dir::State::Lists=$PWD/lists" -o "Dir::Cache=$PWD/lists") version
@@ -17,8 +20,10 @@ as_postgres=()
     --inh-caps +dac_read_search --ambient-caps +dac_read_search)
 
 # make_postgres DIRECTORY: unpacks the programs and creates a cluster there. Sets PATH and the variables of libpq.
+# python3 then has psycopg.
 make_postgres() {
 	local cache package
+	use_venv 'psycopg[binary]==3.3.11' || return
 	cache=${XDG_CACHE_HOME:-~/.cache}/logbroker/postgresql-$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 	mkdir -p "$cache" "$1/cluster" || return
 	[[ -e $cache/complete && -n $(compgen -G "$cache/pgbouncer_*") ]] ||

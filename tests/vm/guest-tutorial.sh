@@ -47,6 +47,7 @@ order_in_each_partition() {
 
 # Uses the topic that the tutorial has added.
 the_mailer_goes_from_three_processes_to_two() {
+	print_operation '-m venv' | sh -e
 	print_operation send_mail >/opt/mailer.py
 	print_operation User=mailer >/etc/systemd/system/mailer@.service
 	print_operation 'enable --now mailer' | sh -e
@@ -85,5 +86,5 @@ a_restart_of_the_mailer_lets_its_child_finish() {
 
 remove_the_mailer() {
 	systemctl disable --now mailer@0 mailer@1
-	rm -r /opt/{mailer.py,sendmail,go-on} /etc/systemd/system/mailer@.service /var/lib/mailer
+	rm -r /opt/{logbroker-venv,mailer.py,sendmail,go-on} /etc/systemd/system/mailer@.service /var/lib/mailer
 }

@@ -13,7 +13,7 @@ restart_serve() {
 }
 
 start_relay() {
-	PYTHONPATH=$top/client/python /usr/bin/python3 -B "$top/client/examples/relay_postgres.py" \
+	PYTHONPATH=$top/client/python python3 -B "$top/client/examples/relay_postgres.py" \
 	    "http://127.0.0.1:$port/topics/$topic" '' outbox 2>>relay.err &
 	relay=$!
 }
