@@ -18,7 +18,7 @@ unpack() {
 
 # run_python PORT STATEMENT: the statement gets `events`, a topic of the archive's library.
 run_python() {
-	PYTHONPATH=share/logbroker/python timeout 120 python3 -c "import logbroker
+	PYTHONPATH=share/logbroker/python timeout 120 python3.15 -c "import logbroker
 events = logbroker.Topic('http://127.0.0.1:$1/topics/events')
 $2"
 }

@@ -134,7 +134,7 @@ the_markdown_manual_is_beside_the_readme() {
 
 the_libraries_are_installed() {
 	ls /usr/share/logbroker/{python/pyproject.toml,go/go.mod,node/package.json}
-	PYTHONPATH=/usr/share/logbroker/python python3 -B -c 'from logbroker import Topic'
+	PYTHONPATH=/usr/share/logbroker/python python3.15 -B -c 'from logbroker import Topic'
 	[ "$way" != package ] || dpkg -L logbroker | grep /man3/logbroker-libraries.3
 }
 

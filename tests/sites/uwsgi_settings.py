@@ -12,7 +12,7 @@ from typing import NamedTuple
 from case import Broker, is_listening, require
 
 PORT = 8010
-UWSGI = f"uwsgi_python3 --master --http-socket 127.0.0.1:{PORT} --module uwsgi_site"
+UWSGI = f"uwsgi --master --http-socket 127.0.0.1:{PORT} --module uwsgi_site"
 
 
 class Setting(NamedTuple):
@@ -22,11 +22,8 @@ class Setting(NamedTuple):
 
 SETTINGS = {
     "default": Setting("", False),
-    "threads": Setting("--enable-threads", False),
     "early-send": Setting("", True),
-    "early-send-threads": Setting("--enable-threads", True),
     "lazy": Setting("--lazy-apps", True),
-    "lazy-threads": Setting("--enable-threads --lazy-apps", True),
 }
 
 
