@@ -22,9 +22,12 @@ topic = logbroker.Topic(f"http://{address}/topics/{name}")
 
 @contextlib.contextmanager
 def timed() -> Iterator[None]:
-    began = time.perf_counter()
+    """Print the elapsed time, and the processor time of all threads and of this one."""
+    clocks = {"record_ns": time.perf_counter_ns, "cpu_ns": time.process_time_ns, "thread_ns": time.thread_time_ns}
+    began = {figure: clock() for figure, clock in clocks.items()}
     yield
-    print("record_ns", (time.perf_counter() - began) * 1e9 / records)
+    for figure, clock in clocks.items():
+        print(figure, (clock() - began[figure]) / records)
 
 
 def follow() -> float:
