@@ -50,7 +50,7 @@ uninstall-local:
 	  rm -f "$(DESTDIR)$(sysconfdir)/logbroker/broker.ini"; rmdir "$(DESTDIR)$(sysconfdir)/logbroker" || :; fi
 
 # An archive of programs that run from any directory and need only glibc. The objects are those of the normal build.
-EXTRA_DIST += etc/dist-binary.sh etc/dist-random.c
+EXTRA_DIST += etc/dist-binary.sh etc/dist-random.c etc/no-rpath.sh
 binary_tree = $(distdir)-linux-$(host_cpu)
 binary_step = tree=$(binary_tree) srcdir='$(srcdir)' LINK='$(CCLD) $(AM_CFLAGS) $(CFLAGS) $(LDFLAGS)' LIBS='$(LIBS)' \
 	READELF='$(READELF)' $(SHELL) $(srcdir)/etc/dist-binary.sh

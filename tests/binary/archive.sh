@@ -35,6 +35,23 @@ the_programs_are_stripped_and_need_only_glibc() {
 	sed -nE '/\[(lib(c|dl|m|pthread|rt)\.so|ld)/d; /NEEDED|RPATH|RUNPATH|\.symtab/p' elf | diff /dev/null -
 }
 
+each_program_has_a_build_id() {
+	[ "$(readelf -n "$top"/bin/* | grep -c 'Build ID')" -eq 5 ]
+}
+
+a_program_with_an_rpath_is_refused() {
+	local tags status
+	mkdir bin
+	echo 'int main(void) { return 0; }' >main.c
+	for tags in enable disable; do
+		status=0
+		tree=. srcdir=$sources READELF=readelf LINK="${CC:-cc} -Wl,-rpath,/opt/lib,--$tags-new-dtags" \
+		    sh "$sources/etc/dist-binary.sh" link program main.c 2>err || status=$?
+		[ $status -eq 1 ]
+		grep 'program has the RPATH /opt/lib' err
+	done
+}
+
 start_names_the_newest_glibc_symbol() {
 	grep -F "glibc $(nm -D "$top"/bin/* | grep -oP '@GLIBC_\K[0-9.]+' | sort -V | tail -n 1) or later" "$top/START"
 }
@@ -66,6 +83,8 @@ a_linked_supervisor_runs_its_own_worker_and_gateway() {
 check the_archive_has_the_programs_and_texts
 check the_archive_has_the_libraries
 check the_programs_are_stripped_and_need_only_glibc
+check each_program_has_a_build_id
+check a_program_with_an_rpath_is_refused
 check start_names_the_newest_glibc_symbol
 check the_programs_bring_their_own_arc4random
 check man_finds_the_pages_through_path
