@@ -1,5 +1,5 @@
 #!/bin/bash
-# build.sh DIRECTORY: builds etc/Containerfile on each base, without a registry. DIRECTORY keeps bases and images. Needs root.
+# build.sh DIRECTORY: builds etc/Containerfile without a registry. DIRECTORY keeps the bases and the image. Needs root.
 set -euo pipefail
 here=$(realpath "$(dirname "$0")")
 directory=$(realpath -m "$1")
@@ -8,16 +8,17 @@ directory=$(realpath -m "$1")
 
 PATH=$PATH:/usr/sbin
 
-for suite in bookworm trixie; do
-	base=$suite-$(sha256sum <"$here/base.sh" | cut -c-12)
-	if ! buildah inspect --type image "localhost/$base" >/dev/null 2>&1; then
-		[ -e "$directory/$base.tar" ] || timeout 30m "$here/base.sh" "$directory/$base.tar" $suite
-		container=$(buildah from scratch)
-		buildah add -q "$container" "$directory/$base.tar" /
-		buildah commit -q --rm --format docker "$container" "localhost/$base"
-	fi
-	buildah build --format docker --pull-never --build-arg "BASE=localhost/$base" -t "localhost/logbroker-$suite" \
-	    -f "$here/../../etc/Containerfile" "$here/../.."
-done
+base=$directory/trixie-$(sha256sum <"$here/base.sh" | cut -c-12).tar
+gcc=docker.io/library/gcc:16-trixie
+
+if [ ! -e "$base" ] || ! buildah inspect --type image $gcc >/dev/null 2>&1; then
+	[ -e "$base" ] || timeout 30m "$here/base.sh" "$base" trixie
+	container=$(buildah from scratch)
+	buildah add -q "$container" "$base" /
+	buildah commit -q --format docker "$container" docker.io/library/debian:13-slim
+	"$here/add_tool.sh" "$(buildah mount "$container")" gcc
+	buildah commit -q --rm --format docker "$container" $gcc
+fi
+buildah build --format docker --pull-never -t localhost/logbroker -f "$here/../../etc/Containerfile" "$here/../.."
 buildah rmi --prune
 buildah images --format 'size: {{.Name}} {{.Size}}'

@@ -1,5 +1,5 @@
 #!/bin/bash
-# run.sh DIRECTORY: tests the images that build.sh has left in DIRECTORY. Needs root.
+# run.sh DIRECTORY: tests the image that build.sh has left in DIRECTORY. Needs root.
 # Each test builds on the previous ones, so the first failure ends the run.
 #
 # shellcheck disable=SC2317 # the tests are called by name
@@ -13,11 +13,14 @@ directory=$(realpath "$1")
 # This address exists only in this network namespace. A socket that listens on 127.0.0.1 does not answer on it.
 address=192.0.2.1
 data=/var/lib/logbroker
+image=localhost/logbroker
+work=$directory/work
+mounts=()
 checks=0
 
 check() {
 	checks=$((checks + 1))
-	echo "== $SECONDS s: $image: $1"
+	echo "== $SECONDS s: $1"
 	"$1" && return
 	echo "$0:${BASH_LINENO[0]}:F:container:$1:0: see above; the volumes and the broker's log are in $work"
 	echo "$((100 - 100 / checks))%: Checks: $checks, Failures: 1, Errors: 0"
@@ -165,66 +168,46 @@ a_container_for_tests_has_the_given_topics() {
 }
 
 the_gateway_uses_the_parser_of_its_base() {
-	inside ldd /usr/sbin/loggateway | grep "$parser.* => /"
+	inside ldd /usr/sbin/loggateway | grep 'libllhttp.* => /'
 }
 
-the_image_continues_a_volume_of_the_older_base() {
-	mounts=(-v "$directory/work/bookworm/records:$data")
-	start_broker inside && curl -fsS -d four $address:9094/topics/events &&
-	    expect $'one\ntwo\nfour' inside logbroker -b $address:9092 consume events
-}
-
-# check_image SUITE PARSER
-check_image() {
-	image=localhost/logbroker-$1
-	parser=$2
-	work=$directory/work/$1
-	mounts=()
-	mkdir -p "$work" || exit
-	read -ra command < <(setting '{{range .Cmd}}{{.}} {{end}}')
-	read -ra health_check < <(setting '{{range slice .Healthcheck.Test 1}}{{.}} {{end}}')
-
-	check the_image_has_one_volume_and_three_ports
-	check the_gateway_uses_the_parser_of_its_base
-	check the_broker_starts_on_a_new_volume
-	check no_process_is_root
-	check the_tool_stores_a_record
-	check curl_stores_a_record
-	check the_page_is_served
-	check the_health_check_passes
-	check sigterm_stops_the_broker_with_exit_0
-	check the_health_check_fails_without_a_broker
-
-	check a_new_container_has_the_records
-	check sigterm_stops_the_broker_with_exit_0
-
-	check the_broker_runs_as_process_1_of_a_read_only_image
-	check the_health_check_passes
-	check a_second_container_makes_a_backup
-	check sigterm_stops_the_broker_with_exit_0
-
-	check a_mounted_broker_ini_replaces_the_default
-	check the_health_check_passes
-	check a_second_container_makes_a_backup
-	check sigterm_stops_the_broker_with_exit_0
-	check the_backup_restores_into_a_new_volume
-	check a_second_container_writes_a_continuous_backup
-	check sigterm_stops_the_broker_with_exit_0
-	check the_continuous_backup_restores_into_a_new_volume
-	check sigterm_stops_the_broker_with_exit_0
-
-	check a_container_for_tests_has_the_given_topics
-	check sigterm_stops_the_broker_with_exit_0
-}
-
-rm -rf "$directory/work"
+rm -rf "$work" && mkdir "$work" || exit
 ip link set lo up && ip address add $address/32 dev lo || exit
 unset "${!LOGBROKER_@}" http_proxy all_proxy ALL_PROXY
 trap 'buildah rm --all >/dev/null' EXIT
 
-check_image bookworm libhttp_parser
-check_image trixie libllhttp
-check the_image_continues_a_volume_of_the_older_base
+read -ra command < <(setting '{{range .Cmd}}{{.}} {{end}}')
+read -ra health_check < <(setting '{{range slice .Healthcheck.Test 1}}{{.}} {{end}}')
+
+check the_image_has_one_volume_and_three_ports
+check the_gateway_uses_the_parser_of_its_base
+check the_broker_starts_on_a_new_volume
+check no_process_is_root
+check the_tool_stores_a_record
+check curl_stores_a_record
+check the_page_is_served
 check the_health_check_passes
+check sigterm_stops_the_broker_with_exit_0
+check the_health_check_fails_without_a_broker
+
+check a_new_container_has_the_records
+check sigterm_stops_the_broker_with_exit_0
+
+check the_broker_runs_as_process_1_of_a_read_only_image
+check the_health_check_passes
+check a_second_container_makes_a_backup
+check sigterm_stops_the_broker_with_exit_0
+
+check a_mounted_broker_ini_replaces_the_default
+check the_health_check_passes
+check a_second_container_makes_a_backup
+check sigterm_stops_the_broker_with_exit_0
+check the_backup_restores_into_a_new_volume
+check a_second_container_writes_a_continuous_backup
+check sigterm_stops_the_broker_with_exit_0
+check the_continuous_backup_restores_into_a_new_volume
+check sigterm_stops_the_broker_with_exit_0
+
+check a_container_for_tests_has_the_given_topics
 check sigterm_stops_the_broker_with_exit_0
 echo "100%: Checks: $checks, Failures: 0, Errors: 0"
