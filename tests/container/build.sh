@@ -16,7 +16,7 @@ if [ ! -e "$base" ] || ! buildah inspect --type image $gcc >/dev/null 2>&1; then
 	container=$(buildah from scratch)
 	buildah add -q "$container" "$base" /
 	buildah commit -q --format docker "$container" docker.io/library/debian:13-slim
-	"$here/add_tool.sh" "$(buildah mount "$container")" gcc
+	"$here/add_gcc.sh" "$(buildah mount "$container")"
 	buildah commit -q --rm --format docker "$container" $gcc
 fi
 buildah build --format docker --pull-never -t localhost/logbroker -f "$here/../../etc/Containerfile" "$here/../.."

@@ -12,7 +12,8 @@ rm -rf source built* ./*.deb
 mkdir source
 git -C "$top" archive "$commit" | tar -xC source
 sed -i '1s/)/~released)/' source/debian/changelog
-(cd source && autoreconf -i && ./configure -q --without-kafka && DEB_BUILD_OPTIONS='noautodbgsym noopt terse' make -s deb)
+# nostrip also skips dwz, which fails after clang.
+(cd source && autoreconf -i && ./configure -q --without-kafka && DEB_BUILD_OPTIONS='noautodbgsym noopt nostrip terse' make -s deb)
 mv source/*.deb .
 rm -rf source
 touch "built-$commit"

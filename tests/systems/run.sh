@@ -1,8 +1,8 @@
 #!/bin/bash
 # run.sh SYSTEM DIRECTORY: runs ./quickstart and ./runtests in a fresh root from debootstrap, below DIRECTORY. Needs root.
-# Start it at the top of a clone. The root stays after a failure. SYSTEM is one of:
+# Start it at the top of a clone. The root stays after a failure, and the base of Debian 13 always. SYSTEM is one of:
 #
-#   container  Debian 13 on overlayfs, as root with a container's default rights, in /root
+#   container  Debian 13 on overlayfs, as root with a container's default rights, in /root; it has no GCC 16
 #   unstable   Debian unstable as an ordinary user, with Ubuntu's coreutils, _FORTIFY_SOURCE and rule for user namespaces
 #   bookworm   Debian 12 as root, in /root; ./runtests systems leaves this one out
 #
@@ -17,20 +17,21 @@ if [[ $# -ne 2 || ! $system =~ ^(container|unstable|bookworm)$ || $EUID -ne 0 ]]
 fi
 directory=$(realpath -m "$2/$system")
 root=$directory/root
+base=$directory/base.tar
 
 enter() {
 	"$here/enter.sh" "$directory" timeout 45m "$@"
 }
 
 pack_base() {
-	"$here/../container/base.sh" "$directory/base.tar" "$1"
+	[ -e "$base" ] || "$here/../container/base.sh" "$base" "$1"
 }
 
 # make_root CLONE: unpacks the base, and copies the files that git does not ignore into that directory of it.
 make_root() {
 	clone=$1
 	mkdir -p "$root$clone"
-	tar -C "$root" --numeric-owner -xf "$directory/base.tar"
+	tar -C "$root" --numeric-owner -xf "$base"
 	git ls-files -z --cached --others --exclude-standard | tar --null --ignore-failed-read -cT - | tar -C "$root$clone" -xo
 	printf '127.0.0.1 localhost\n::1 localhost\n' >"$root/etc/hosts"
 	printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
@@ -54,6 +55,7 @@ skip_broken_archive() {
 }
 
 try_container() {
+	base=${directory%/*}/trixie-$(sha256sum <"$here/../container/base.sh" | cut -c-12).tar
 	pack_base trixie
 	make_root /root/logbroker
 	mkdir "$directory"/{upper,work}
