@@ -66,9 +66,9 @@ systemctl() {
 
 # The checks share one virtual environment.
 install_mailer() {
-	[ -e "$venv" ] || type_commands '-m venv' >installed
 	choose_own_address
 	start_gateway
+	[ -e "$venv" ] || no_proxy='' type_commands '-m venv' >installed
 	print_recipe $operations send_mail >mailer.py
 	print_recipe $operations User=mailer >mailer@.service
 	mkdir "$(sed -n 's/^StateDirectory=//p' mailer@.service)"
