@@ -25,9 +25,6 @@
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define SPAN_MAX_MS 1e15	/* 30,000 years */
 #define LAST_FORMATTED_MS INT64_C(253402300799000)	/* the last second of 9999 */
-#ifndef _DATE_FMT		/* the format of date(1); only glibc has it */
-#define _DATE_FMT D_T_FMT
-#endif
 
 enum { DAY_S = 86400, TEXT_BYTES = 128 };
 

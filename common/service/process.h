@@ -8,9 +8,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Closes all descriptors from `first` on. Safe between fork and exec. */
-void process_close_from(int first);
-
 /* Makes sure that 0, 1 and 2 are open (on /dev/null where not), so that no socket gets such a number. 0, or -1 after a message. */
 int process_open_standard_descriptors(void);
 

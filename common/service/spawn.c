@@ -11,7 +11,6 @@
 #include "common/log.h"
 #include "common/message.h"
 #include "common/roster.h"
-#include "common/service/process.h"
 
 enum { EXIT_NO_EXEC = 127 };
 
@@ -82,11 +81,11 @@ arrange_descriptors(const int *handed, int count)
 	for (int i = 0; i < count; i++)
 		if (dup2(moved[i], SPAWN_FIRST_FD + i) < 0)
 			return -1;
-	process_close_from(first_free);
+	closefrom(first_free);
 	null = open("/dev/null", O_RDWR);
 	if (null < 0 || dup2(null, STDIN_FILENO) < 0)
 		return -1;
-	process_close_from(first_free);
+	closefrom(first_free);
 	return 0;
 }
 

@@ -17,10 +17,6 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#ifndef SYS_epoll_pwait2	/* Linux 5.11 */
-#define SYS_epoll_pwait2 441
-#endif
-
 enum { GROUP_MAX = 256, REQUEST_MAX_BYTES = 512, BLOCK_BYTES = 4096, FILE_BYTES = 64 * 1024 * 1024, SILENCE_NS = 60000 };
 enum { DESCRIPTORS_MAX = 1024 };
 

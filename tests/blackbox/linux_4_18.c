@@ -8,13 +8,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#ifdef SYS_pidfd_send_signal
-#define FIRST_NEW_CALL SYS_pidfd_send_signal
-#else
-#define FIRST_NEW_CALL 424
-#endif
-
 enum {
+	FIRST_NEW_CALL = SYS_pidfd_send_signal,
 	FIRST_NEW_ADVICE = 20,	/* MADV_COLD */
 	LOW_WORD = __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__ ? 4 : 0,
 };

@@ -1,5 +1,5 @@
 #!/bin/bash
-# The broker and the tool without the system calls that came after Linux 4.18. GLIBC is the version that they must load, if set.
+# The broker and the tool without the system calls that came after Linux 4.18.
 # shellcheck disable=SC2317 # check calls the functions
 [ "${1:-}" = filtered ] || exec "${LOGBROKER_BUILD:-$PWD}/tests/blackbox/linux_4_18" bash "$0" filtered
 # shellcheck source=tests/kit/shell.sh
@@ -66,15 +66,6 @@ the_supervisor_serves_health_and_metrics() {
 	stop_broker
 }
 
-each_process_loads_the_old_c_library() {
-	local pid
-	start_broker
-	for pid in "$broker" $(pgrep -P "$broker"); do
-		grep -q "/libc-$GLIBC.so" "/proc/$pid/maps"
-	done
-	stop_broker
-}
-
 echo "Running suite(s): old kernel"
 check the_supervisor_closes_inherited_descriptors
 check records_survive_a_worker_restart file
@@ -82,5 +73,4 @@ check records_survive_a_worker_restart mapped
 check the_supervisor_serves_health_and_metrics
 [ "${WITH_GATEWAY:-}" = no ] || check the_gateway_writes_and_reads
 [ "${WITH_ZSTD:-}" = no ] || check a_continuous_backup_is_written_and_restored
-[ -z "${GLIBC:-}" ] || check each_process_loads_the_old_c_library
 finish

@@ -176,7 +176,7 @@ def run_inside(name: str, programs: Path) -> int:
 
 def compile_programs(build: Path, programs: Path) -> None:
     """Make does not build them, so that the cases also run against the build of an earlier release."""
-    compiler = [os.environ.get("CC", "gcc"), "-std=c11", "-D_GNU_SOURCE", "-O2", "-Wall", "-Wextra", "-Werror"]
+    compiler = [os.environ.get("CC", "gcc"), "-std=c23", "-D_GNU_SOURCE", "-O2", "-Wall", "-Wextra", "-Werror"]
     run(*compiler, "-o", programs / "disk", SOURCES / "tests/slowdisk/disk.c")
     run(*compiler, "-o", programs / "producer", f"-I{SOURCES}/client/lib", SOURCES / "tests/cuts/producer.c",
         build / ".libs/liblogbroker.a", "-pthread")

@@ -260,7 +260,7 @@ FILES = {
     "seek": Commands(PAGE, "logbroker seek"),
 }
 INSTALL_FLASK = """bash -c '. "$0"; install_once python "$here/requirements.txt"' "$TOP/tests/clients/common.sh" """
-COMPILE_DISK = '${CC:-gcc} -std=c11 -D_GNU_SOURCE -O2 -o caching-disk "$TOP/tests/slowdisk/disk.c"'
+COMPILE_DISK = '${CC:-gcc} -std=c23 -D_GNU_SOURCE -O2 -o caching-disk "$TOP/tests/slowdisk/disk.c"'
 
 
 def make_row(name: str, role: Role, build: str = "", needs: tuple[str, ...] = (), devices: tuple[str, ...] = ()) -> Row:

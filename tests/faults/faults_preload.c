@@ -14,10 +14,6 @@
 
 #include "tests/faults/faults.h"
 
-#ifndef __has_feature
-#define __has_feature(x) 0
-#endif
-
 enum { PATH_BYTES = 1024 };
 
 static struct faults *faults;
@@ -227,8 +223,7 @@ sync_file_range(int fd, off64_t position, off64_t size, unsigned flags)
 /* ---- allocations ---- */
 
 /* A sanitizer's own must not be replaced. */
-#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__) && !__has_feature(address_sanitizer) && \
-    !__has_feature(thread_sanitizer) && !__has_feature(memory_sanitizer)
+#if !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer) && !__has_feature(memory_sanitizer)
 
 void *__libc_malloc(size_t bytes);
 void *__libc_calloc(size_t number, size_t bytes);

@@ -4,10 +4,6 @@
 #include <errno.h>
 #include <stddef.h>
 
-#ifndef __has_feature
-#define __has_feature(x) 0
-#endif
-
 static _Thread_local unsigned long count, failing;
 static _Thread_local bool watching, failing_on;
 
@@ -38,8 +34,7 @@ allocations_count(void)
 	return count;
 }
 
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__) || __has_feature(address_sanitizer) || \
-    __has_feature(thread_sanitizer) || __has_feature(memory_sanitizer)
+#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer) || __has_feature(memory_sanitizer)
 
 bool
 allocations_are_counted(void)

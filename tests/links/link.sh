@@ -31,7 +31,7 @@ enter_namespaces() {
 
 # compile_rig NAME: builds NAME.c of this folder here. Make does not, so that the scripts also run against an earlier release.
 compile_rig() {
-	"${CC:-gcc}" -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -o "$1" "$links/$1.c"
+	"${CC:-gcc}" -std=c23 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -o "$1" "$links/$1.c"
 }
 
 # start_link MBIT_PER_S ROUND_TRIP_MS [PERCENT_LOST [NAT_SECONDS]]: afterwards "${far[@]}" COMMAND runs on the far side.

@@ -83,7 +83,8 @@ run_check() {
 	read -ra tests < <(make -s -C "$directory" "list-$3")
 	rm -f "$directory"/tests/*/*.{log,trs}
 	announce "0 of ${#tests[@]} programs"
-	make -C "$directory" -k check AM_MAKEFLAGS="-k -j$2" TESTS="${tests[*]}" "${@:4}" 2>&1 </dev/null |
+	make -C "$directory" -k check AM_MAKEFLAGS="-k -j$2" TESTS="${tests[*]}" "${@:4}" \
+	    TESTS_ENVIRONMENT="$PWD/tests/run/timed.sh $logs/times \$(*F)" 2>&1 </dev/null |
 	    follow_check ${#tests[@]} >"$logs/check.log"
 	status=${PIPESTATUS[0]}
 	for test in "${tests[@]%.sh}"; do
@@ -106,10 +107,23 @@ report_skips() {
 	fi
 }
 
+# Programs run side by side, so only their processor times add up.
+report_slowest() {
+	[ -s "$logs/times" ] || return 0
+	printf '  slowest programs:%s\n' "$(awk '{ print $1, $4 }' "$logs/times" | format_largest)"
+	printf '  most processor time:%s\n' "$(awk '{ print $2 + $3, $4 }' "$logs/times" | format_largest)"
+}
+
+# Reads lines of seconds and a name.
+format_largest() {
+	LC_ALL=C sort -rn | awk 'NR <= 4 { printf "%s %s %d s", (NR > 1 ? "," : ""), $2, $1 }'
+}
+
 # Prints the line of the part, and leaves its sums. Fails if a test has failed.
 finish_part() {
 	local skipped note=
 	skipped=$(wc -l <"$logs/skipped")
+	report_slowest
 	report_skips "$skipped"
 	[ ! -e "$logs/failures" ] || cat "$logs/failures"
 	if [ $((passed + failed + skipped)) -eq 0 ]; then

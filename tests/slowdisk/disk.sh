@@ -10,7 +10,7 @@ can_make_disks() {
 
 # Make does not build the program, so that the scripts also run against the build of an earlier release.
 compile_disk() {
-	"${CC:-gcc}" -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -o disk "$disk_source"
+	"${CC:-gcc}" -std=c23 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -o disk "$disk_source"
 }
 
 # start_disk MB_PER_S SIZE [SECONDS_PER_FLUSH [REQUESTS_PER_S]]: mounts the disk on data, still fast.

@@ -51,6 +51,16 @@ skips_are_counted_by_reason_before_the_failures() {
 	[[ $(finish_with_skips gcc) == *'must skip no test'* ]]
 }
 
+the_slowest_programs_are_named_with_their_times() {
+	has_status 3 "$top/tests/run/timed.sh" times sleeper sh -c 'sleep 0.2; echo text >&2; exit 3' 2>said
+	[ "$(<said)" = text ]
+	awk '$1 >= 0.2 && $4 == "sleeper"' times | grep -q .
+	printf '%s\n' '1.0 0 0 a' '2.0 0 0 b' '30.5 1.0 2.0 waits' '9.0 4.0 4.5 computes' '3.0 0 0 c' >times
+	finish_with_skips everyday >report || :
+	grep -qx '  slowest programs: waits 30 s, computes 9 s, c 3 s, b 2 s' report
+	grep -q '^  most processor time: computes 8 s, waits 3 s,' report
+}
+
 list_parts() {
 	"$top/runtests" --parts | awk '/^  [a-z]/ { print $1 }'
 }
@@ -76,6 +86,7 @@ run_faked() {
 	sed 's|/etc/os-release|os-release|' "$top/runtests" >runtests
 	echo VERSION_CODENAME=bookworm >os-release
 	printf '%s() { :; }\n' need_{linux,plain_path,packages,tools} uses_dpkg >tests/packages.sh
+	echo 'choose_compiler() { CC=cc compiler_package=; }' >>tests/packages.sh
 	echo '#!/bin/sh' >bin/autoreconf
 	cat >tests/run/part.sh <<-EOF
 		#!/bin/bash
@@ -176,6 +187,7 @@ check a_wrong_exception_fails 'typo tests/unit/test_a.c is slow' 'the list typo'
 check a_wrong_exception_fails 'valgrind tests/unit/test_a.c' 'add the reason'
 check each_costly_test_exists
 check skips_are_counted_by_reason_before_the_failures
+check the_slowest_programs_are_named_with_their_times
 check each_part_can_be_named
 check the_help_fits_one_screen
 check each_part_outside_the_gate_says_when_to_run_it
@@ -186,7 +198,7 @@ for input in tests/{a,b,c}.sh; do
 	check lint_repeats_after_a_change_to "$input" tests/a.sh shellcheck
 done
 for input in tests/a.c tests/b.h .clang-tidy; do
-	check lint_repeats_after_a_change_to "$input" tests/a.c clang-tidy
+	check lint_repeats_after_a_change_to "$input" tests/a.c clang-tidy-22
 done
 check lint_notes_no_pass_after_an_edit_during_its_run
 check a_nested_make_gets -j1 -j1
