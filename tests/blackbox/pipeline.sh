@@ -75,10 +75,12 @@ kills_with_retry_deliver_each_line_at_least_once() {
 	run_pipeline kill_broker --retry -a "$1"
 	stop_broker
 	sort -S 25% -u out | cmp - "$input"
-	doubled=$(($(wc -l <out) - $(wc -l <"$input")))
+	doubled=$(sort -S 25% out | uniq -d | wc -l)
 	reported=$(sed -n 's/.* \([0-9]*\) records* may be doubled.*/\1/p' produce.err | tail -n 1)
 	echo "ack $1: $restarts kills, $doubled lines doubled, at most ${reported:-0} reported"
-	[ $doubled -le "${reported:-0}" ]
+	[ "$doubled" -le "${reported:-0}" ]
+	# A line is reported once, but each kill can store it again.
+	[ $(($(wc -l <out) - $(wc -l <"$input"))) -le $((restarts * ${reported:-0})) ]
 }
 
 make_input
