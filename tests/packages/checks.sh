@@ -120,7 +120,7 @@ an_installed_example_links_with_both_libraries() {
 # Only the compiler that wrote them can read the sections of link-time optimization.
 the_static_libraries_have_only_plain_code() {
 	local libraries=("$(pkg-config --variable=libdir liblogbroker)"/liblogbroker{-event,}.a)
-	[[ $(readelf -SW "${libraries[@]}") != *lto_* ]]
+	[[ $(readelf -SW "${libraries[@]}") != *[._]lto* ]]
 	cc -fno-lto -o relay /usr/share/doc/logbroker/examples/relay.c "${libraries[@]}" -levent_core -pthread
 }
 

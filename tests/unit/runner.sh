@@ -82,7 +82,8 @@ the_help_fits_one_screen() {
 
 # run_faked ARGUMENT...: runs ./runtests with parts that only note their names in the file ran. The part $failing fails.
 run_faked() {
-	mkdir -p tests/run bin
+	mkdir -p tests/{run,kit} bin
+	echo "${runtimes:-:}" | install /dev/stdin tests/kit/runtimes.sh
 	sed 's|/etc/os-release|os-release|' "$top/runtests" >runtests
 	echo VERSION_CODENAME=bookworm >os-release
 	printf '%s() { :; }\n' need_{linux,plain_path,packages,tools} uses_dpkg >tests/packages.sh
@@ -112,6 +113,14 @@ the_gate_stops_at_the_first_failure_and_names_the_command() {
 	[ "$(xargs <ran)" = 'guard lint' ]
 	grep -qx 'to repeat that, run: CI=true LOGBROKER_TEST_START=7 ./runtests lint' out.err
 	[ "$(tail -n 1 out.err)" = '1 passed, 1 failed, 0 skipped' ]
+}
+
+the_gate_names_an_old_runtime_before_any_part() {
+	local runtimes='echo needs Go 1.27; exit 1'
+	has_status 1 run_faked gate 2>said
+	grep -q "'gate' needs Go 1.27" said
+	[ ! -s ran ]
+	run_faked everyday
 }
 
 each_part_of_the_gate_can_fail_it() {
@@ -192,6 +201,7 @@ check each_part_can_be_named
 check the_help_fits_one_screen
 check each_part_outside_the_gate_says_when_to_run_it
 check the_gate_stops_at_the_first_failure_and_names_the_command
+check the_gate_names_an_old_runtime_before_any_part
 check each_part_of_the_gate_can_fail_it
 check all_runs_each_part_that_is_no_sample_and_not_long_after_a_failure
 for input in tests/{a,b,c}.sh; do
