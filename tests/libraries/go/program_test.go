@@ -57,6 +57,32 @@ func TestAnEndedContextStopsAReaderWithinItsPage(t *testing.T) {
 	}
 }
 
+func TestALoopOverAReaderContinuesAfterABreak(t *testing.T) {
+	reader := must(serve(t, twoRecords(nil)).Read())
+	var offsets []int64
+	for range 3 {
+		for record, err := range reader.All(patient(t)) {
+			succeed(t, err)
+			offsets = append(offsets, record.Offset)
+			break
+		}
+	}
+	if fmt.Sprint(offsets) != "[0 1]" {
+		t.Errorf("the loops got the offsets %v", offsets)
+	}
+}
+
+func TestALoopOverAReaderEndsWithItsError(t *testing.T) {
+	var failures []error
+	for _, err := range must(serve(t, refuse(404)).Read()).All(patient(t)) {
+		failures = append(failures, err)
+	}
+	if len(failures) != 1 {
+		t.Fatalf("the loop got %v", failures)
+	}
+	expect(t, failures[0], logbroker.ErrRefused)
+}
+
 func TestCloseCountsItsLossOnceBeforeItReturns(t *testing.T) {
 	warnings := make(chan string, 2)
 	producer := produce(t, hang(func() {}), func(text string) { warnings <- text })
