@@ -2,6 +2,8 @@
 "use strict";
 const { now } = require("./clock.cjs");
 
+/** @import { Time } from "../index.cjs" */
+
 const FIRST_MARGIN_MS = 100;
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -40,15 +42,18 @@ function addZone(text, isEnd) {
 	return `${weekday}${local}${seconds}${east < 0 ? "-" : "+"}${new Date(Math.abs(east)).toISOString().slice(11, 16)}`;
 }
 
-/** @param {string} parameter @param {string | Date | undefined} time @param {string} option Its name for the caller. */
+/** Node.js can be built without Temporal, so this does not name the class. @param {any} time @returns {time is Temporal.Instant} */
+const isInstant = (time) => time?.[Symbol.toStringTag] === "Temporal.Instant";
+
+/** @param {string} parameter @param {Time | undefined} time @param {string} option Its name for the caller. */
 function encodeTime(parameter, time, option = parameter) {
 	if (time === undefined) return "";
 	if (time === "now") return "&offset=now"; // As a time, "now" would be exact only to a second.
 	if (typeof time === "string" && time !== "")
 		return `&${parameter}=${encodeURIComponent(addZone(time, parameter === "until"))}`;
-	if (time instanceof Date && !Number.isNaN(time.getTime()))
-		return `&${parameter}=%40${(Math.max(0, time.getTime()) / 1000).toFixed(3)}`;
-	throw new TypeError(`${option} must be a valid Date, or text such as "5m"`);
+	const ms = time instanceof Date ? time.getTime() : isInstant(time) ? time.epochMilliseconds : NaN;
+	if (Number.isNaN(ms)) throw new TypeError(`${option} must be a valid Date, a Temporal.Instant, or text such as "5m"`);
+	return `&${parameter}=%40${(Math.max(0, ms) / 1000).toFixed(3)}`;
 }
 
 /** Does `since` name another time in each run of the program? @param {unknown} since */
@@ -60,7 +65,7 @@ class Start {
 	#age;
 	#created = now();
 
-	/** @param {string | Date | undefined} since @param {string} otherwise The parameters without `since`. */
+	/** @param {Time | undefined} since @param {string} otherwise The parameters without `since`. */
 	constructor(since, otherwise = "") {
 		this.#parameters = encodeTime("since", since) || otherwise;
 		this.#age = typeof since === "string" ? AGE.exec(since.trim()) : null;
@@ -84,4 +89,4 @@ class Start {
 	}
 }
 
-module.exports = { Start, encodeTime, isRelative };
+module.exports = { Start, encodeTime, isInstant, isRelative };

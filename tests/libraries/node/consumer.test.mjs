@@ -4,6 +4,7 @@ import { getEventListeners } from "node:events";
 import fs from "node:fs";
 import http from "node:http";
 import test from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { Topic } from "../../../client/node/index.cjs";
 import { listen, makeDirectory, makePage, start } from "./kit.mjs";
 
@@ -132,4 +133,27 @@ test("a transfer harms no other record", async (t) => {
 		}
 	});
 	assert.deepEqual(texts, ["a", "a", "a"]);
+});
+
+test("the end of `await using` waits until the current record is saved", async (t) => {
+	const directory = makeDirectory(t), handling = Promise.withResolvers(), handled = [];
+	{
+		await using consumer = new Topic(await serveLog(t), { warn() {} }).consumer(directory);
+		consumer.run(async ({ offset }) => {
+			handling.resolve();
+			await nextTurn();
+			handled.push(offset);
+		});
+		await handling.promise;
+	}
+	assert.deepEqual([handled, readPlace(directory)], [[0], "1:1:c1d04330"]);
+});
+
+test("`await using` does not repeat the error of run, and needs no run", async (t) => {
+	const topic = new Topic(await serveLog(t), { warn() {} }), failure = new Error("bad record");
+	await topic.consumer(makeDirectory(t))[Symbol.asyncDispose]();
+	await assert.rejects(async () => {
+		await using consumer = topic.consumer(makeDirectory(t));
+		await consumer.run(() => Promise.reject(failure));
+	}, (error) => error === failure);
 });

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { library, listen, makePage } from "./kit.mjs";
 
 let now = 0;
-Object.defineProperty(performance, "now", { value: () => now }); // Node.js 18 refuses an assignment.
+performance.now = () => now;
 const { Topic } = await import(library);
 const count = (text, letter) => text.split(letter).length - 1;
 
