@@ -60,7 +60,7 @@ suites += %D%/test_answer_order %D%/test_lib_ahead
 
 test_scripts += %D%/pipeline.sh %D%/readers.sh
 EXTRA_DIST += %D%/readers.py
-EXTRA_DIST += %D%/compat.sh %D%/compat_libraries.py %D%/narrow.sh %D%/without_zstd.sh
+EXTRA_DIST += %D%/compat.sh %D%/compat_libraries.py %D%/compat_manual.py %D%/narrow.sh %D%/without_zstd.sh
 
 test_scripts += %D%/shipper.sh %D%/examples.sh %D%/packet_loss.sh %D%/container.sh
 EXTRA_DIST += %D%/shipper/journalctl

@@ -375,25 +375,57 @@ the_socket_for_records_is_no_control_socket() {
 	stop_broker
 }
 
-# the_released_library_works LANGUAGE
-the_released_library_works() {
+# run_released_driver TREE LANGUAGE
+run_released_driver() {
 	topics=$'t = 4\nsmall = 1\n[topic small]\nsegment_bytes = 64KiB' start_broker
 	gateway_address=${address%:*}:0 start_gateway "$build"
-	PYTHONDONTWRITEBYTECODE=1 python3 "$top/tests/blackbox/compat_libraries.py" "$release" "$1" \
+	PYTHONDONTWRITEBYTECODE=1 python3 "$top/tests/blackbox/compat_libraries.py" "$1" "$2" \
 	    "$(grep -oP '^ready:.*?=\K\S+' gateway.err)" "$gateway"
 	wait "$gateway"
 	stop_broker
 }
 
-check_libraries() {
-	local row
-	for row in python:python3 asyncio:python3 go:go node:node; do
-		if hash python3 "${row#*:}"; then
-			check the_released_library_works "${row%:*}"
+# the_released_library_works LANGUAGE
+the_released_library_works() {
+	run_released_driver "$release" "$1"
+}
+
+# the_released_calls_work_with_this_library LANGUAGE: a driver uses each call of the manual, and finds its library in its tree.
+the_released_calls_work_with_this_library() {
+	mkdir -p tree/tests
+	cp -r "$release/tests/libraries" tree/tests
+	ln -s "$top/client" tree
+	run_released_driver "$PWD/tree" "$1"
+}
+
+# the_released_manuals_services_run TREE LANGUAGE: they use the library of that tree.
+the_released_manuals_services_run() {
+	topics='events = 1' start_broker
+	gateway_address=${address%:*}:0 start_gateway "$build"
+	PYTHONDONTWRITEBYTECODE=1 python3 "$top/tests/blackbox/compat_manual.py" "$release" "$1" "$2" \
+	    "$(grep -oP '^ready:.*?=\K\S+' gateway.err)"
+	stop_gateway
+	stop_broker
+}
+
+# check_languages LANGUAGES FUNCTION [ARGUMENT...]: gives the function each language as its last argument.
+check_languages() {
+	local language runtime
+	for language in $1; do
+		runtime=$language
+		[[ $language != python && $language != asyncio ]] || runtime=python3
+		if hash python3 "$runtime"; then
+			check "${@:2}" "$language"
 		else
-			skip "needs python3 and ${row#*:}" "the_released_library_works ${row%:*}"
+			skip "needs python3 and $runtime" "${*:2} $language"
 		fi
 	done
+}
+
+check_programs_of_the_manual() {
+	check_languages 'python go node' the_released_manuals_services_run "$release"
+	check_languages 'python go node' the_released_manuals_services_run "$top"
+	check_languages 'python asyncio go node' the_released_calls_work_with_this_library
 }
 
 # released_examples_run HEADERS LIBRARIES: builds them with these directories, and runs them with this build's libraries.
@@ -480,7 +512,7 @@ check_programs() {
 	check released_examples_run "$top" "$build" # source compatibility
 	check gateway_answers_as_released "$build"
 	check gateway_answers_as_released "$release"
-	check_libraries
+	check_languages 'python asyncio go node' the_released_library_works
 	check still_has list_symbols 'T lb_'
 	check still_has list_ini_keys '[log] segment_bytes'
 	check still_has list_metrics '# TYPE logbroker_'
@@ -530,5 +562,6 @@ for commit in "$promised" "$newest"; do
 	check_release "$commit" check_programs
 	check_release "$commit" check_upgrade_and_way_back
 done
+check_release "$newest" check_programs_of_the_manual
 check_release "$promised" check_older_journal_format
 finish

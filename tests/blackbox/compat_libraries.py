@@ -1,9 +1,9 @@
-"""Runs a released library against today's gateway, and passes positions between it and today's library.
+"""Runs a released driver against today's gateway, and passes positions between it and today's driver.
 
     compat_libraries.py RELEASE_DIRECTORY LANGUAGE GATEWAY_ADDRESS GATEWAY_PID
 
 compat.sh starts the broker and the gateway; the last check stops the gateway.
-Each library runs in the driver of its own source tree; see tests/libraries/drivers.py.
+Each driver uses the library of its own source tree; see tests/libraries/drivers.py.
 """
 
 import json

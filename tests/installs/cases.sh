@@ -13,9 +13,9 @@ tools=$scratch/tools
 shared=/usr/share/logbroker
 system_python=$(python3 -c 'import sys; print(sys.executable)')
 declare -A cases_of=(
-	[python]='git wheel folder types own'
-	[node]='esm commonjs bundle folder types runtime own'
-	[go]='upgrade workspace folder own'
+	[python]='git wheel folder types older own'
+	[node]='git esm commonjs bundle folder types runtime older own'
+	[go]='git upgrade workspace folder older own'
 	[bun]=runtime
 	[deno]=runtime
 )
@@ -31,7 +31,7 @@ start_broker() {
 	    '[gateway]' 'listen = 127.0.0.1:9094' '[topics]' 'events = 2' >broker.ini
 	ip link set lo up || return
 	"$build/logsupervisor" -f broker.ini 2>broker.err &
-	until grep -q '^gateway: ' broker.err; do
+	until grep -qs '^gateway: ' broker.err; do
 		kill -0 $! || { cat broker.err; return 1; }
 		sleep 0.1
 	done
@@ -78,6 +78,29 @@ check_rejected() {
 	diff <(grep -n 'wrong$' "$1" | cut -d: -f1) <(sed -nE "s/^$1[:(]([0-9]+).*error.*/\1/p" findings | uniq)
 }
 
+# check_refusal TEXT COMMAND...: the command fails, and the text is in its only error.
+check_refusal() {
+	local output
+	output=$("${@:2}" 2>&1) && return 1
+	echo "$output"
+	[[ $(grep -E '^[A-Za-z]*(Error|ERROR):|^go: |\.go:[0-9]' <<<"$output" | tee errors) == *"$1"* ]]
+	[ "$(wc -l <errors)" -eq 1 ]
+}
+
+# make_repository LANGUAGE
+make_repository() {
+	mkdir -p repository/client
+	cp -r "$top/client/$1" repository/client
+	git -C repository init -q
+	git -C repository add .
+	git -C repository -c user.name=test -c user.email=test@localhost commit -qm test
+}
+
+# Replaces a README's git URL and commit.
+use_repository() {
+	sed "s|https://[^@#]*|file://localhost$PWD/repository|; s/COMMIT/$(git -C repository rev-parse HEAD)/"
+}
+
 install_with_pip() {
 	python3 -m venv .venv
 	.venv/bin/pip install "$@"
@@ -85,13 +108,8 @@ install_with_pip() {
 }
 
 python_git() {
-	mkdir -p repository/client
-	cp -r "$top/client/python" repository/client
-	git -C repository init -q
-	git -C repository add .
-	git -C repository -c user.name=test -c user.email=test@localhost commit -qm test
-	grep -o 'logbroker @ git+[^ `]*' "$shared/python/README.md" |
-	    sed "s|https://[^@]*|file://localhost$PWD/repository|; s/COMMIT/$(git -C repository rev-parse HEAD)/" >requirements.txt
+	make_repository python
+	grep -o 'logbroker @ git+[^ `]*' "$shared/python/README.md" | use_repository >requirements.txt
 	install_with_pip -r requirements.txt
 	check_program .venv/bin/python -W error program.py
 }
@@ -117,6 +135,14 @@ python_types() {
 	check_rejected typed.py "${mypy[@]}"
 }
 
+python_older() {
+	local python=$tools/python-older/bin/python
+	print_block python python >program.py
+	check_refusal 'logbroker needs Python 3.15 or later' env PYTHONPATH="$shared/python" "$python" program.py
+	python3 -m pip wheel "$shared/python"
+	check_refusal "not in '>=3.15'" "$python" -m pip install --target site logbroker-*.whl
+}
+
 python_own() {
 	"$top/tests/libraries/python/run.sh" "$build"
 }
@@ -126,6 +152,15 @@ install_tarball() {
 	npm pack "$shared/node"
 	npm install ./logbroker-*.tgz
 	print_block node js >events.mjs
+}
+
+node_git() {
+	make_repository node
+	echo '{}' >package.json
+	npm_config_offline=false npm install "$(grep -o "git+https[^']*" "$shared/node/README.md" | use_repository)"
+	rm -rf repository
+	print_block node js >events.mjs
+	check_program node events.mjs
 }
 
 node_esm() {
@@ -166,13 +201,13 @@ node_folder() {
 
 node_types() {
 	local modules=$tools/npm/node_modules
-	local tsc=("$modules/.bin/tsc" --strict --noEmit --target es2022 --typeRoots "$modules/@types")
+	local tsc=("$modules/.bin/tsc" --strict --noEmit --target es2025 --types node --typeRoots "$modules/@types")
 	install_tarball
 	cp "$here/typed.mts" .
 	grep -v 'wrong$' typed.mts | tee right.cts >right.mts
-	"${tsc[@]}" --module node16 --allowJs --checkJs events.mjs right.mts right.cts
+	"${tsc[@]}" --module nodenext --allowJs --checkJs events.mjs right.mts right.cts
 	"${tsc[@]}" --module esnext --moduleResolution bundler right.mts
-	check_rejected typed.mts "${tsc[@]}" --module node16
+	check_rejected typed.mts "${tsc[@]}" --module nodenext
 }
 
 # check_runtime COMMAND...
@@ -197,9 +232,14 @@ deno_runtime() {
 	DENO_NO_UPDATE_CHECK=1 NO_COLOR=1 check_runtime deno run --allow-all
 }
 
-# The test runner of Node.js 18.3 is not complete, so a later release of 18 runs these tests.
+node_older() {
+	install_tarball
+	write_commonjs
+	check_refusal 'logbroker needs Node.js 26 or later' "$tools/node-older/bin/node" events.mjs
+	check_refusal 'logbroker needs Node.js 26 or later' "$tools/node-older/bin/node" events.cjs
+}
+
 node_own() {
-	[[ $(node --version) != v18.* ]] || PATH=$tools/node-18.20/bin:$PATH
 	"$top/tests/libraries/node/run.sh" "$build"
 }
 
@@ -228,28 +268,51 @@ go_workspace() {
 	check_program go run ./mail
 }
 
-# client/go/README.md offers this way too.
-go_folder() {
+# install_go_module FOLDER: client/go/README.md offers this way too.
+install_go_module() {
 	go mod init project
-	cp -r "$shared/go" logbroker
-	go mod edit -require logbroker@v0.0.0 -replace logbroker=./logbroker
+	go mod edit -require logbroker@v0.0.0 -replace "logbroker=./$1"
 	print_block go go | sed s,example.com/shop/internal/,, >main.go
+}
+
+go_folder() {
+	cp -r "$shared/go" logbroker
+	install_go_module logbroker
 	check_program go run .
+}
+
+go_git() {
+	make_repository go
+	git clone -q "file://$PWD/repository" clone
+	install_go_module clone/client/go
+	check_program go run .
+}
+
+go_older() {
+	PATH=$tools/go-older/bin:$PATH
+	mkdir shop project
+	cd shop
+	install_go_files shop
+	check_refusal 'logbroker needs Go 1.27 or later' go run .
+	cd ../project
+	cp -r "$shared/go" logbroker
+	install_go_module logbroker
+	check_refusal 'requires go >= 1.27' go run .
 }
 
 go_own() {
 	CGO_ENABLED=1 "$top/tests/libraries/go/run.sh" "$build"
 }
 
-# run_case LANGUAGE AGE CASE
+# run_case LANGUAGE CASE
 run_case() (
 	exec {BASH_XTRACEFD}>&2	# keeps the trace out of the output that a case captures
 	set -ex
-	mkdir "$1-$2-$3"
-	cd "$1-$2-$3"
-	[ -d "$tools/$1-$2/bin" ]
-	export PATH=$tools/$1-$2/bin:$PATH HOME=$PWD
-	"$1_$3"
+	mkdir "$1-$2"
+	cd "$1-$2"
+	[ -d "$tools/$1/bin" ]
+	export PATH=$tools/$1/bin:$PATH HOME=$PWD
+	"$1_$2"
 )
 
 unset GOROOT GOPATH GOFLAGS GOMODCACHE NODE_PATH PYTHONPATH XDG_CACHE_HOME
@@ -259,21 +322,19 @@ export GOCACHE=$tools/cache GOPROXY=off GOTOOLCHAIN=local CC=gcc
 mount_folders && start_broker || exit 1
 checks=0 failures=0
 for language in python node go bun deno; do
-	for age in oldest newest; do
-		for case in ${cases_of[$language]}; do
-			name=$language-$age:$case began=$SECONDS
-			# shellcheck disable=SC2053 # it is a pattern
-			[[ $name == $pattern && $name != deno-oldest:* ]] || continue
-			checks=$((checks + 1))
-			# In a condition, the shell would ignore the case's "set -e".
-			run_case $language $age "$case" >case.log 2>&1 </dev/null
-			status=$?
-			echo "$name took $((SECONDS - began)) s"
-			[ $status -ne 0 ] || continue
-			failures=$((failures + 1))
-			{ grep -a '^FAIL' case.log; tail -n 30 case.log; } | sed 's/Checks:/checks:/'
-			echo "tests/installs/cases.sh:1:F:installs:$name:0: see above"
-		done
+	for case in ${cases_of[$language]}; do
+		name=$language:$case began=$SECONDS
+		# shellcheck disable=SC2053 # it is a pattern
+		[[ $name == $pattern ]] || continue
+		checks=$((checks + 1))
+		# In a condition, the shell would ignore the case's "set -e".
+		run_case $language "$case" >case.log 2>&1 </dev/null
+		status=$?
+		echo "$name took $((SECONDS - began)) s"
+		[ $status -ne 0 ] || continue
+		failures=$((failures + 1))
+		{ grep -a '^FAIL' case.log; tail -n 30 case.log; } | sed 's/Checks:/checks:/'
+		echo "tests/installs/cases.sh:1:F:installs:$name:0: see above"
 	done
 done
 [ $checks -gt 0 ] || { echo "error: no case matches '$pattern'" >&2; exit 1; }

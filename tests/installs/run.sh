@@ -1,9 +1,9 @@
 #!/bin/bash
-# Installs the libraries outside the checkout as their users do, with the oldest and the newest version of each language.
+# Installs the libraries outside the checkout as their users do, and checks the message that an older runtime gets.
 # The library for Node.js also runs under Bun and Deno.
 # It needs root. tools.sh installs the languages into BUILD/../installs, and cases.sh has the cases.
 #
-#   tests/installs/run.sh BUILD [PATTERN]    a case has a name like node-oldest:bundle; by default all run
+#   tests/installs/run.sh BUILD [PATTERN]    a case has a name like node:bundle; by default all run
 set -eu
 here=$(realpath "$(dirname "$0")")
 build=$(realpath "${1:?usage: $0 BUILD [PATTERN]}")

@@ -38,9 +38,11 @@ export async function consume(events: Topic): Promise<void> {
 	events.read({ partitions: [partition], offsets: { [partition]: offset }, until: new Date() });
 	events.follow({ offsets: await events.offsets({ at: "now" }), name: "sink" });
 	events.follow({ until: "now" });
+	events.follow({ since: Temporal.Now.instant() });
+	events.follow({ since: Temporal.Now.plainDateISO() }); // wrong
 	events.follow({ at: "now" }); // wrong
 	events.consumer("mailer", { share: 1 }); // wrong
-	const consumer = events.consumer("mailer", { share: [1, 3], until: "now" });
+	await using consumer = events.consumer("mailer", { share: [1, 3], until: "now" });
 	await consumer.run(async (record) => console.log(record.data.toString()));
 	await consumer.run((record) => fetch("http://localhost/", { method: "POST", body: record.data }));
 	await consumer.run((record) => record.payload); // wrong
