@@ -16,7 +16,7 @@
 set -u
 top=$(cd "$(dirname "$0")/../.." && pwd)
 if [ "${1:-}" != isolated ]; then
-	"$top/tests/alerts/fetch.sh" prometheus || exit
+	"$top/tests/kit/runtimes.sh" javac >&2 && "$top/tests/alerts/fetch.sh" prometheus || exit
 	exec unshare --map-root-user --net --pid --mount-proc --kill-child "$0" isolated
 fi
 # shellcheck source=tests/kit/shell.sh

@@ -3,7 +3,7 @@
 # shellcheck disable=SC2154,SC2317 # method.sh and broker.sh set the variables, and run_rows calls the functions
 
 node_client=$(realpath "$(dirname "$0")/clients_node.mjs")
-node_peer=${XDG_CACHE_HOME:-~/.cache}/logbroker/nats-js-3.4.0
+node_peer=${XDG_CACHE_HOME:-~/.cache}/logbroker/nats-js-3.5.0
 
 # run_node logbroker|http|nats
 run_node() {
@@ -26,7 +26,7 @@ run_node_on_nats() {
 row_node_append() {
 	need node npm nats-server
 	[ -d "$node_peer/node_modules" ] || npm install --prefix "$node_peer" --ignore-scripts --no-audit --no-fund --silent \
-	    @nats-io/jetstream@3.4.0 @nats-io/transport-node@3.4.0
+	    @nats-io/jetstream@3.5.0 @nats-io/transport-node@3.5.0
 	alternate 'nats: run_node_on_nats' 'http: with_gateway 1 run_node http' 'broker: with_gateway 1 run_node logbroker'
 	title 'Node.js: one append of 100 B at a time'
 	figure append_ns us 1e3

@@ -166,8 +166,8 @@ row_http_forced() {
 }
 
 start_kafka() {
-	need java redis-server
-	kafka_fetch || fail "cannot download Kafka; this needs mvn and access to Maven Central"
+	need redis-server
+	kafka_fetch || fail "Kafka needs JDK 25, and at first mvn and access to Maven Central"
 	# Kafka flushes on its I/O threads, so more of them overlap more flushes.
 	kafka_start "$scratch/kafka" 1 num.io.threads=32 socket.send.buffer.bytes=-1 socket.receive.buffer.bytes=-1 \
 	    log.retention.check.interval.ms=1000 log.initial.task.delay.ms=0 || exit 1

@@ -372,8 +372,9 @@ def run_advised_seek(messages: str) -> int:
 
 def make_row(name: str, role: Role, results: dict[str, Expected], command: str, edits: dict[str, str], timeout: int = 25) -> Row:
     return Row(f"java-{name}", File("client/examples/Worker.java"), role, results, file="Worker.java", command=command,
-               edits={"DEADLINE_SECONDS = 60": f"DEADLINE_SECONDS = {timeout}"} | edits, timeout=timeout, needs=("javac", "curl"),
-               build=f"javac {' '.join(f'-J{option}' for option in OPTIONS)} -Xlint:all -Werror Worker.java")
+               edits={"DEADLINE_SECONDS = 60": f"DEADLINE_SECONDS = {timeout}"} | edits, timeout=timeout, needs=("curl",),
+               build='"$TOP/tests/kit/runtimes.sh" javac >&2 && '
+                     f"javac {' '.join(f'-J{option}' for option in OPTIONS)} -Xlint:all -Werror Worker.java")
 
 
 def hold_work(condition: str) -> dict[str, str]:

@@ -152,6 +152,7 @@ move() {
 		leave_out_empty_values
 	fi
 	sed -i 's/partition + "\\t" + offset + "\\t" + new String(record, UTF_8)/HexFormat.of().formatHex(record)/' Worker.java
+	"$top/tests/kit/runtimes.sh" javac >&2
 	javac -J-XX:TieredStopAtLevel=1 -d classes Worker.java "$kit/Ported.java" 2>javac.err
 	client consume billing 700 >billing.kafka
 	client consume audit $(($(wc -l <ledger) - 300)) >audit.kafka

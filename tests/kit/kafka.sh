@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# Sourced by scripts that need Apache Kafka on loopback. Needs Java 17, and Maven for the first run.
+# Sourced by scripts that need Apache Kafka on loopback. Needs JDK 25, and Maven for the first run.
 #
-#   kafka_fetch                                download the jars, unless they are in the user's cache
+#   kafka_fetch                                check the JDK; download the jars, unless they are in the user's cache
 #   kafka_start DIRECTORY N [KEY=VALUE...]     start N nodes with these broker settings; sets kafka_servers, kafka_pids
 #   kafka_topic NAME PARTITIONS [KEY=VALUE...] create a topic with a replica on every node
 #   kafka_tool CLASS ARGUMENT...               run a class of org.apache.kafka.tools
@@ -10,6 +10,7 @@
 #
 # kafka_listener=NAME://ADDRESS gives a single node one more listener.
 
+kafka_kit=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 kafka_version=4.4.0
 kafka_jars=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker/kafka-$kafka_version
 # The collector and compiler options are those of Kafka's start scripts.
@@ -32,6 +33,7 @@ kafka_pom() {
 
 kafka_fetch() {
 	local download=$kafka_jars.$BASHPID
+	"$kafka_kit/runtimes.sh" javac >&2 || return
 	[ ! -d "$kafka_jars" ] || return 0
 	echo "downloading Kafka $kafka_version to $kafka_jars" >&2
 	mkdir -p "$download" && kafka_pom >"$download/pom.xml" &&

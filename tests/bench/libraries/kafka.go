@@ -7,7 +7,6 @@ package main
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -24,7 +23,7 @@ func connectKafka(ctx context.Context, options ...kgo.Opt) *kgo.Client {
 
 func readKafka(ctx context.Context) int {
 	client, size := connectKafka(ctx, kgo.ConsumeTopics(name)), 0
-	defer reportTime(time.Now())
+	defer startClocks()()
 	for size < records*recordBytes {
 		fetches := client.PollFetches(ctx)
 		check(fetches.Err())
@@ -41,7 +40,7 @@ func produceToKafka(ctx context.Context) int {
 		check(err)
 		acknowledged.Add(1)
 	}
-	defer reportTime(time.Now())
+	defer startClocks()()
 	for n := 0; n < records; n++ {
 		client.Produce(ctx, &kgo.Record{Topic: name, Key: keys[n%keyCount], Value: values[n%keyCount]}, countRecord)
 	}

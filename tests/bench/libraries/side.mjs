@@ -19,9 +19,11 @@ const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
 
 /** @param {() => Promise<unknown>} run */
 async function timed(run) {
-	const began = performance.now();
+	const began = performance.now(), usage = process.cpuUsage();
 	await run();
 	console.log(`record_ns ${1e6 * (performance.now() - began) / records}`);
+	const { user, system } = process.cpuUsage(usage);
+	console.log(`cpu_ns ${1e3 * (user + system) / records}`);
 }
 
 /** @type {Record<string, () => Promise<number>>} Each side returns the number of records that it read or stored. */

@@ -7,7 +7,7 @@ set -u
 # shellcheck source=tests/kit/kafka.sh
 . "$(dirname "$0")/../../kit/kafka.sh"
 trap 'kafka_stop; rm -rf "$scratch"' EXIT
-hash logbroker-kafka kcat jq java && kafka_fetch || exit
+hash logbroker-kafka kcat jq && kafka_fetch || exit
 
 # start_cluster NODES [KEY=VALUE...]: a cluster for one check. Short sessions let it notice a killed node soon.
 start_cluster() {

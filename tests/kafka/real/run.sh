@@ -1,6 +1,6 @@
 #!/bin/bash
 # run.sh [PART...]: tests logbroker-kafka and from_kafka.py against Apache Kafka on this machine.
-# Needs Java 17, Maven, kcat, jq, curl, openssl and nftables.
+# Needs JDK 25, Maven, kcat, jq, curl, openssl and nftables.
 # Some parts also need Python, pip, psycopg, confluent-kafka, Go and Node.js.
 # Each part is a script in this folder. Lines that begin with "kafka: " hold figures.
 #
