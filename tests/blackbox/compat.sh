@@ -395,6 +395,7 @@ the_released_calls_work_with_this_library() {
 	mkdir -p tree/tests
 	cp -r "$release/tests/libraries" tree/tests
 	ln -s "$top/client" tree
+	[ "$1" != go ] || go -C tree/tests/libraries/go mod tidy # A module needs the "go" line of the modules that it requires.
 	run_released_driver "$PWD/tree" "$1"
 }
 
