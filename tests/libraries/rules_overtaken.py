@@ -1,9 +1,11 @@
-"""Rules 13 and 47, for the broker's counter: a skip of removed records counts once for each partition."""
+"""Rules 13, 47 and 56, for the broker's counter: a skip or refusal of removed records counts once for each partition."""
 
 import re
 
 from case import run
-from jobs import Job, catch_up
+from jobs import DIRECTORY, Job, catch_up
+from rules_retention import ENDS, FILE, expect_refusal
+from rules_until import follow_to_end
 from scene import BOTH, Scene, make_records, rule, same
 
 CONTROL = "/run/logbroker/control.sock"  # The case has its own /run.
@@ -59,3 +61,25 @@ def a_consumers_skip_counts_once(scene: Scene) -> None:
     job.stop()
     catch_up(scene.topic)
     same(list_counts(), [2, 2, 0], "the overtaken reads without until")
+
+
+@rule(56, ways=BOTH, partitions=3)
+def a_consumers_refusal_counts_once(scene: Scene) -> None:
+    catch_up(scene.topic)
+    for gaps, end in enumerate(ENDS, 1):
+        scene.fill(make_records(5), 1)
+        scene.trim(1)
+        command = expect_refusal(scene, Job(scene.topic, **end).run, DIRECTORY, 1)
+        same(list_counts(), [0, gaps, 0], f"the overtaken reads with {end}")
+        run("sh", "-c", command)
+
+
+@rule(56, ways=BOTH, partitions=3)
+def a_followers_refusal_counts_once(scene: Scene) -> None:
+    follow_to_end(scene.topic, file="position")
+    for gaps, end in enumerate(ENDS, 1):
+        scene.fill(make_records(5), 1)
+        scene.trim(1)
+        command = expect_refusal(scene, scene.topic.follow(file="position", **end).start("next"), FILE, 1)
+        same(list_counts(), [0, gaps, 0], f"the overtaken reads with {end}")
+        run("sh", "-c", command)
