@@ -131,12 +131,13 @@ take_line(char *line, size_t length, const char *path, unsigned number)
 void
 kafka_settings_read_file(const char *path)
 {
+	static char text[FILE_BYTES + 1];
 	FILE *file = fopen(path, "re");
-	char *text = malloc(FILE_BYTES + 1), *end;
-	size_t bytes = file != NULL && text != NULL ? fread(text, 1, FILE_BYTES + 1, file) : 0;
+	size_t bytes = file != NULL ? fread(text, 1, sizeof(text), file) : 0;
 	unsigned number = 0;
+	char *end;
 
-	if (file == NULL || text == NULL || ferror(file))
+	if (file == NULL || ferror(file))
 		log_fatal(KAFKA_EXIT_USAGE, "cannot read the Kafka settings in %s: %s", path, strerror(errno));
 	if (bytes > FILE_BYTES)
 		log_fatal(KAFKA_EXIT_USAGE,
@@ -147,7 +148,7 @@ kafka_settings_read_file(const char *path)
 		*end = '\0';
 		take_line(line, (size_t)(end - line), path, ++number);
 	}
-	free(text);
+	explicit_bzero(text, bytes);
 	fclose(file);
 }
 
