@@ -428,7 +428,7 @@ a_skip_counts_once() {
 	start_with 't = 2'
 	write 9 t/0 t/1
 	logbroker trim t --all --apply >out
-	ask 'offsets?offset=0:1,1:1'
+	ask 'offsets?offset=0:1,1:1' --head
 	ask 'records?offset=0:1,1:1&on_gap=earliest' --head
 	ask 'records?offset=-1&on_gap=earliest'
 	for _ in first repeated; do
@@ -443,6 +443,11 @@ a_skip_counts_once() {
 	ask 'records?offset=0:5,1:9&reader=d'
 	ask 'records?offset=0:5,1:5&reader=d&on_gap=earliest'
 	await overtaken_are '5 3'
+	for _ in first repeated; do
+		ask 'offsets?offset=0:9,1:6'
+	done
+	ask 'offsets?offset=0:9,1:6&on_gap=earliest'
+	await overtaken_are '5 4'
 	stop_broker
 }
 
