@@ -18,8 +18,8 @@ export async function store(events: Topic): Promise<number> {
 }
 
 export async function dispose(url: string, key: string | null): Promise<void> {
-	await using events = new Topic(url, { warn: (text) => console.warn(text.trim()) });
-	await using producer = events.producer();
+	await using events = new Topic(url, { socket: "gateway.sock", warn: (text) => console.warn(text.trim()) });
+	await using producer = events.producer({ detached: true });
 	await using follower = events.follow({ position: null });
 	await producer.send("order 7", { key });
 	await events.appendMany(["order 7"], { key }); // wrong
@@ -46,5 +46,7 @@ export async function consume(events: Topic): Promise<void> {
 	await consumer.run(async (record) => console.log(record.data.toString()));
 	await consumer.run((record) => fetch("http://localhost/", { method: "POST", body: record.data }));
 	await consumer.run((record) => record.payload); // wrong
+	await consumer.runBatches((batch) => batch.map((record) => events.append(record.data)), { limit: 100 });
+	await consumer.runBatches((batch) => batch.position); // wrong
 	consumer.stop();
 }

@@ -2,24 +2,10 @@
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import fs from "node:fs";
-import http from "node:http";
 import test from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Topic } from "../../../client/node/index.cjs";
-import { listen, makeDirectory, makePage, start } from "./kit.mjs";
-
-const readPlace = (directory) => fs.readFileSync(`${directory}/0`, "utf8").split(" ")[0];
-
-/** Serves one partition with `end` records. A read at the end waits. */
-function serveLog(t, end = 3, edit = (page) => page) {
-	return listen(t, http.createServer(({ url }, response) => {
-		const first = url.includes("offset=now") ? end : Number(/offset=0:(\d+)/.exec(url)?.[1] ?? 0);
-		response.setHeader("Stream-Next-Offset", "end");
-		if (url.includes("/offsets")) response.end(`0:${first}\n`);
-		else if (!url.includes("/records")) response.end(`{"partitions":[{"partition":0,"watermark":${end}}]}`);
-		else if (first < end) response.end(edit(makePage([...Array(end).keys()].slice(first))));
-	}));
-}
+import { makeDirectory, readPlace, serveLog, start } from "./kit.mjs";
 
 test("the handler of SIGTERM runs between two slow synchronous records", async (t) => {
 	const directory = makeDirectory(t);
@@ -108,7 +94,7 @@ test("a value that would silently change the result is refused", async (t) => {
 
 test("a page that is cut in a header or a payload yields no record", async (t) => {
 	for (const cut of [1, 2, 20]) {
-		const topic = new Topic(await serveLog(t, 3, (page) => page.subarray(0, -cut)));
+		const topic = new Topic(await serveLog(t, 3, { edit: (page) => page.subarray(0, -cut) }));
 		await assert.rejects(topic.read({ timeout: 60_000 }).next(), { name: "LogbrokerError" });
 	}
 });

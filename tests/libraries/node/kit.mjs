@@ -25,9 +25,33 @@ export async function listen(test, server, scheme = "http") {
 	return `${scheme}://127.0.0.1:${server.address().port}/topics/events`;
 }
 
-/** Returns a binary page with the record "a" at these offsets of partition 0. */
-export function makePage(offsets) {
-	return Buffer.from(offsets.map((offset) => `${offset.toString(16).padStart(24, "0")}c1d043300000000161`).join(""), "hex");
+/** Returns a binary page with the record "a" at these offsets. */
+export function makePage(offsets, partition = 0) {
+	const hex = (number, digits) => number.toString(16).padStart(digits, "0");
+	return Buffer.from(offsets.map((offset) => `${hex(partition, 8)}${hex(offset, 16)}c1d043300000000161`).join(""), "hex");
+}
+
+export const readPlace = (directory, partition = 0) => fs.readFileSync(`${directory}/${partition}`, "utf8").split(/\s/)[0];
+
+/**
+ * Serves partitions with `end` records each, and `later` more that came after "now". A read at the end waits.
+ * A request gets 503 if `isDown` returns true.
+ */
+export function serveLog(test, end = 3, { partitions = 1, later = 0, edit = (page) => page, isDown = () => false } = {}) {
+	return listen(test, http.createServer(({ url }, response) => {
+		const query = new URL(url, "http://localhost").searchParams, from = query.get("offset") ?? "";
+		const all = [...Array(partitions).keys()], selected = query.get("partitions")?.split(",").map(Number) ?? all;
+		const next = all.map((p) => from === "now" ? end : Number(RegExp(`(?:^|,)${p}:(\\d+)`).exec(from)?.[1] ?? 0));
+		if (isDown()) return response.writeHead(503).end();
+		if (url.includes("/offsets")) return response.end(selected.map((p) => `${p}:${next[p]}`) + "\n");
+		if (!url.includes("/records"))
+			return response.end(JSON.stringify({ partitions: all.map((p) => ({ partition: p, watermark: end })) }));
+		const limit = Number(query.get("limit") ?? Infinity), records = [];
+		for (const p of selected)
+			while (next[p] < end + later && records.length < limit) records.push(makePage([next[p]++], p));
+		response.setHeader("Stream-Next-Offset", all.map((p) => `${p}:${next[p]}`).join());
+		if (records.length > 0 || limit === 0) response.end(edit(Buffer.concat(records)));
+	}));
 }
 
 /** Acknowledges each POST and keeps its frames as text. A follower gets one record, and then waits. */
@@ -49,10 +73,11 @@ export async function serveGateway(test) {
 	return { url: await listen(test, server), frames, server };
 }
 
-/** Starts the body of an async function in a new process, where `topic` is a Topic for the URL. */
-export function start(test, url, body) {
+/** Starts the body of an async function in a new process, where `topic` is a Topic for the URL. The prelude runs first. */
+export function start(test, url, body, prelude = "") {
 	const file = `${makeDirectory(test)}/program.cjs`;
-	fs.writeFileSync(file, `const { Topic } = require(${JSON.stringify(library)});
+	fs.writeFileSync(file, `${prelude}
+		const { Topic } = require(${JSON.stringify(library)});
 		const topic = new Topic(${JSON.stringify(url)});
 		(async () => { ${body} })();`);
 	const child = spawn(process.execPath, [file], { env: { ...process.env, NODE_TEST_CONTEXT: undefined } });

@@ -115,3 +115,19 @@ const cases = {
 
 // The cases mostly wait, so they run together.
 test("processes", { concurrency: true }, (t) => Promise.all(Object.entries(cases).map(([name, play]) => t.test(name, play))));
+
+test("the time in which a program is frozen is not the broker's silence", { concurrency: true }, async (t) => {
+	const endings = { "in close": "const closing = producer.close(); freeze(); await closing;", "at the exit": "" };
+	await Promise.all(Object.entries(endings).map(([name, ending]) => t.test(name, async () => {
+		let requests = 0;
+		const server = http.createServer((_, response) => response.writeHead(++requests > 2 ? 204 : 429).end());
+		const url = await listen(t, server);
+		const { ended } = start(t, url, `const producer = new Topic("${url}", { warn() {} }).producer();
+			let ms = 5100;
+			const freeze = () => ms = Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms) && 0;
+			await producer.send("a");
+			process.once("beforeExit", freeze);
+			${ending}`);
+		assert.deepEqual([await ended, requests], [{ status: 0, stdout: "", stderr: "" }, 3]);
+	})));
+});
