@@ -110,7 +110,7 @@ for (const [call, read] of Object.entries(readers)) {
 		const directory = makeDirectory(t), { stdout, stderr } = await startStalled(t, directory, '{ until: "now" }', "");
 		const [result, seconds] = JSON.parse(stdout);
 		assert.match(result, RegExp(`^Unavailable: ${LATE}`));
-		assert.deepEqual([seconds >= 30, stderr.match(RegExp(LATE, "g")).length, isSaved(directory)], [true, 3, false]);
+		assert.deepEqual([seconds >= 30, stderr.match(RegExp(LATE, "g")).length, isSaved(directory)], [true, 2, false]);
 	});
 }
 
