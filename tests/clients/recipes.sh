@@ -8,7 +8,7 @@ set -u
 tutorial=logbroker-tutorial.7
 operations=logbroker-operations.7
 venv=$scratch/venv
-more_topics=$'orders = 6\nfailed = 1'
+more_topics=$'orders = 6\ninvoices = 1\nfailed = 1'
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$top/client/python
 
 # print_recipe PAGE TEXT: prints the display that contains TEXT, for $gateway and this directory.
@@ -208,16 +208,29 @@ an_operator_edits_positions_with_only_http() {
 	stop_broker
 }
 
-bad_records_go_to_the_dead_letter_topic() {
+has_invoice() {
+	logbroker consume invoices | grep -qxF "{\"id\": $1, \"payer\": 7}"
+}
+
+# The first broker has no topic for dead letters. The row "tutorial-pipeline" of tests/examples has the other mishaps.
+the_pipeline_saves_a_batch_only_with_its_dead_letter() {
+	local id
+	more_topics=$'orders = 6\ninvoices = 1' start_gateway
+	print_recipe $tutorial run_batches >invoicer.py
+	printf '{"id":1,"customer":7}\n\377\n' | logbroker produce orders/0
+	fails_with 404 timeout 120 python3 invoicer.py
+	stop_broker
 	start_gateway
-	printf '{"order":3}\nno JSON\n[]\n\377\n' >bad
-	{ echo '{"id":1}'; cat bad; echo '{"id":2}'; } | logbroker produce orders/0
-	{ print_recipe $tutorial 'def send_mail' | sed '$d'; print_recipe $tutorial failed.append; } >mailer.py
-	python3 mailer.py >mails 2>python.err &
-	await grep -qsxF 'mail for {"id": 2}' mails
-	kill $!
-	seq -f 'mail for {"id": %g}' 2 | cmp - mails
-	logbroker consume failed | cmp - bad
+	for id in 2 3; do
+		echo "{\"id\":$id,\"customer\":7}" | logbroker produce orders/0
+		python3 invoicer.py 2>python.err &
+		await slowly has_invoice $id
+		kill $!
+		wait $!
+	done
+	logbroker consume invoices | cmp - <(printf '{"id": %d, "payer": 7}\n' 1 1 2 3)
+	[[ $(logbroker consume failed) == '{"partition": 0, "offset": 1, "error": "UnicodeDecodeError: '*'", "base64": "/w=="}' ]]
+	[ "$(logbroker consume failed | wc -l)" = 1 ]
 	stop_broker
 }
 
@@ -303,7 +316,7 @@ check an_operator_steps_over_a_record
 check an_operator_rewinds_after_a_restore
 check an_operator_has_records_handled_again
 check an_operator_edits_positions_with_only_http
-check bad_records_go_to_the_dead_letter_topic
+check the_pipeline_saves_a_batch_only_with_its_dead_letter
 check the_export_has_each_record
 check the_export_has_one_line_for_indented_json
 check the_projection_counts_each_order_once_across_crashes
