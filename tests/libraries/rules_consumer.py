@@ -277,7 +277,11 @@ def until_fails_if_its_deadline_passes_without_an_answer(scene: Scene) -> None:
     for job in failing:
         job.run.fails("Unavailable", saying="; no answer before the deadline")
     endless.run.result()
-    stopped.stop()
+    if scene.language == "go":  # Its consumer has no Stop, so the driver cancels the context.
+        stopped.consumer.do("stop")
+        stopped.run.fails("Unavailable", saying="before the time of")
+    else:
+        stopped.stop()
 
 
 @rule(48, languages=("go", "node"), seconds=3)
@@ -293,14 +297,14 @@ def until_fails_if_its_deadline_cuts_a_short_request_before_the_first_record(sce
 
 
 @rule(48, languages=("go", "node"), seconds=4)
-def a_deadline_during_work_ends_the_run_quietly_also_after_an_outage(scene: Scene) -> None:
+def a_deadline_during_work_saves_that_record_and_fails_the_run(scene: Scene) -> None:
     scene.fill(["a", "b"])
     scene.proxy.script = [answer(503)]
     job = Job(scene.proxied, until="now", timeout=3, hold_on="a")
     job.await_record("a")
     job.run.goes_on(3)
     RELEASE.touch()
-    job.run.result()
+    job.run.fails("Unavailable", saying="before the time of")
     same((list_handled(), read_save(0)), (["a"], 1), "the ledger and the save")
 
 
