@@ -390,12 +390,20 @@ the_released_library_works() {
 	run_released_driver "$release" "$1"
 }
 
+# upgrade_go_module DIRECTORY: applies the upgrade steps of NEWS to its driver.
+upgrade_go_module() {
+	if grep -q 'batch\.Records' "$1/driver.go"; then
+		sed -i 's/batch\.Records/slices.Collect(batch.All())/; s/^import ($/&\n\t"slices"/' "$1/driver.go"
+	fi
+	go -C "$1" mod tidy # A module needs the "go" line of the modules that it requires.
+}
+
 # the_released_calls_work_with_this_library LANGUAGE: a driver uses each call of the manual, and finds its library in its tree.
 the_released_calls_work_with_this_library() {
 	mkdir -p tree/tests
 	cp -r "$release/tests/libraries" tree/tests
 	ln -s "$top/client" tree
-	[ "$1" != go ] || go -C tree/tests/libraries/go mod tidy # A module needs the "go" line of the modules that it requires.
+	[ "$1" != go ] || upgrade_go_module tree/tests/libraries/go
 	run_released_driver "$PWD/tree" "$1"
 }
 
