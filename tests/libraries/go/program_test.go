@@ -2,7 +2,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -130,11 +128,9 @@ func TestEachDroppedRecordGetsAWarningUnlessItIsOne(t *testing.T) {
 func TestASmallSendWaitsUntilAnEarlierOneGivesUp(t *testing.T) {
 	producer := must(serve(t, hang(func() {})).NewProducer(logbroker.WithBufferBytes(100)))
 	defer producer.Close(ended())
-	results, stacks := make(chan error, 2), make([]byte, 1<<20)
+	results := make(chan error, 2)
 	awaitSends := func(n int) {
-		await(t, "Send waits", func() bool {
-			return bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("(*Producer).await(")) == n
-		})
+		await(t, "Send waits", func() bool { return countCalls("(*Producer).await(") == n })
 	}
 	succeed(t, producer.Send(patient(t), record))
 	ctx, cancel := context.WithCancel(patient(t))
