@@ -31,7 +31,8 @@ func listPlaces(batch logbroker.Batch) string {
 func listSaves(directory string) string {
 	var places []string
 	for partition := range 2 {
-		places = append(places, strings.Fields(string(must(os.ReadFile(filepath.Join(directory, strconv.Itoa(partition))))))[0])
+		text := must(os.ReadFile(filepath.Join(directory, strconv.Itoa(partition))))
+		places = append(places, strings.Fields(string(text))[0])
 	}
 	return strings.Join(places, " ")
 }
@@ -132,8 +133,8 @@ func TestABatchIsNotSavedIfItsLoopIsLeftAfterTheContextsEnd(t *testing.T) {
 				return nil
 			}
 			if isConsumer {
-				consumer := must(topic.NewConsumer(directory))
-				succeed(t, consumer.RunBatches(ctx, 500, func(_ context.Context, b logbroker.Batch) error { return handle(b) }))
+				handleBatch := func(_ context.Context, batch logbroker.Batch) error { return handle(batch) }
+				succeed(t, must(topic.NewConsumer(directory)).RunBatches(ctx, 500, handleBatch))
 			} else {
 				succeed(t, must(topic.Follow(logbroker.WithFile(filepath.Join(directory, "pos")))).Run(ctx, handle))
 			}

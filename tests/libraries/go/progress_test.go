@@ -76,7 +76,8 @@ func TestAnExportFailsAfterThirtySecondsWithoutAnAcknowledgement(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			producer, began := must(open(out, quiet).NewProducer()), time.Now()
 			defer producer.Close(ended())
-			expect(t, kind(open(in, quiet), directory, untilNow)(patient(t), forward(producer)), logbroker.ErrUnavailable)
+			run := kind(open(in, quiet), directory, untilNow)
+			expect(t, run(patient(t), forward(producer)), logbroker.ErrUnavailable)
 			same(t, "the wait", time.Since(began).Round(time.Second), 30*time.Second)
 			same(t, "the save", saved(directory), 0)
 		})
@@ -97,8 +98,8 @@ func TestAnExportWaitsWhileAcknowledgementsArrive(t *testing.T) {
 		producer, began := must(open(out, quiet).NewProducer()), time.Now()
 		defer producer.Close(ended())
 		succeed(t, readerKinds["Run"](open(in, quiet), directory, untilNow)(patient(t), func(logbroker.Record) error {
-			// A request cannot mix these two.
-			return errors.Join(producer.Send(patient(t), record), producer.Send(patient(t), record, logbroker.WithKey(nil)))
+			succeed(t, producer.Send(patient(t), record))
+			return producer.Send(patient(t), record, logbroker.WithKey(nil)) // This needs a second request.
 		}))
 		same(t, "a wait of over 30 s", time.Since(began) > 30*time.Second, true)
 	})
@@ -254,7 +255,8 @@ func TestFrozenTimeDoesNotEndAnExport(t *testing.T) {
 					refusals.Store(2)
 				}
 			})
-			succeed(t, kind(topic, directory, untilNow)(context.Background(), func(logbroker.Record) error { return nil }))
+			run := kind(topic, directory, untilNow)
+			succeed(t, run(context.Background(), func(logbroker.Record) error { return nil }))
 		})
 	})
 }

@@ -128,7 +128,9 @@ var readerKinds = map[string]readerKind{
 		file := logbroker.WithFile(filepath.Join(directory, "pos"))
 		follower := must(topic.Follow(append(opts, file, logbroker.WithLimit(1))...))
 		return func(ctx context.Context, handle func(logbroker.Record) error) error {
-			return follower.Run(ctx, func(batch logbroker.Batch) error { return handle(slices.Collect(batch.All())[0]) })
+			return follower.Run(ctx, func(batch logbroker.Batch) error {
+				return handle(slices.Collect(batch.All())[0])
+			})
 		}
 	},
 }
