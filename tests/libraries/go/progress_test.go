@@ -236,12 +236,15 @@ func TestStopEndsAnExportSilently(t *testing.T) {
 	}))
 }
 
-// The warning of the first start holds the reader, as a freeze would. The next request then meets a short outage.
+// The warning of a skip holds the reader, as a freeze would. The next request then meets a short outage.
 func TestFrozenTimeDoesNotEndAnExport(t *testing.T) {
 	forEachReader(t, func(t *testing.T, kind readerKind) {
 		var refusals atomic.Int32
 		records, directory := newSource(1), t.TempDir()
 		in := listen(t, func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/offsets") {
+				w.Header().Set("Logbroker-Skipped", "1")
+			}
 			if refusals.Add(-1) >= 0 {
 				refuse(503)(w, r)
 			} else {
@@ -250,7 +253,7 @@ func TestFrozenTimeDoesNotEndAnExport(t *testing.T) {
 		})
 		synctest.Test(t, func(t *testing.T) {
 			topic := open(in, func(text string) {
-				if strings.Contains(text, "first start") {
+				if strings.Contains(text, "skipped") {
 					time.Sleep(time.Hour)
 					refusals.Store(2)
 				}
