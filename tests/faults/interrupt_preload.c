@@ -33,7 +33,7 @@ pass_call(const char *call, const char *name)
 		return true;
 	done = true;
 	unsetenv("LD_PRELOAD");
-	if (system(getenv("INTERRUPT_WITH")) == 0)
+	if (system(getenv("INTERRUPT_WITH")) == 0)	/* NOLINT(clang-analyzer-optin.taint.GenericTaint): the test sets it */
 		return true;
 	errno = ENOSPC;
 	return false;

@@ -55,7 +55,7 @@ the_slowest_programs_are_named_with_their_times() {
 	has_status 3 "$top/tests/run/timed.sh" times sleeper sh -c 'sleep 0.2; echo text >&2; exit 3' 2>said
 	[ "$(<said)" = text ]
 	awk '$1 >= 0.2 && $4 == "sleeper"' times | grep -q .
-	printf '%s\n' '1.0 0 0 a' '2.0 0 0 b' '30.5 1.0 2.0 waits' '9.0 4.0 4.5 computes' '3.0 0 0 c' >times
+	printf '%s\n' '1.0 0 0 a' '2.0 0 0 b' '30.5 1.0 2.0 waits' '9.0 4.0 4.5 computes' '3.0 0 0 c' >./times
 	finish_with_skips everyday >report || :
 	grep -qx '  slowest programs: waits 30 s, computes 9 s, c 3 s, b 2 s' report
 	grep -q '^  most processor time: computes 8 s, waits 3 s,' report
