@@ -32,7 +32,7 @@ EXTRA_DIST += %D%/alerts/consumers.sh %D%/alerts/programs/go.mod %D%/alerts/prog
 EXTRA_DIST += %D%/alerts/programs/consumer.mjs %D%/alerts/programs/consumer.py
 
 # The libraries in web servers and outside the checkout; ./runtests sites installs runs them.
-EXTRA_DIST += %D%/sites %D%/installs
+EXTRA_DIST += %D%/sites %D%/installs %D%/pipelines
 
 # Power cuts on real file systems; ./runtests cuts runs them.
 EXTRA_DIST += %D%/cuts
