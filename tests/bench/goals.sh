@@ -26,6 +26,8 @@
 . "$(dirname "$0")/loader.sh"
 # shellcheck source=tests/bench/modes.sh
 . "$(dirname "$0")/modes.sh"
+# shellcheck source=tests/bench/pipelines.sh
+. "$(dirname "$0")/pipelines.sh"
 # shellcheck source=tests/bench/producers.sh
 . "$(dirname "$0")/producers.sh"
 # shellcheck source=tests/bench/scrape.sh

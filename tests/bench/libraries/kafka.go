@@ -6,6 +6,8 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
+	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,7 +15,11 @@ import (
 
 func init() {
 	sides["kafka_read"], sides["kafka_producer"] = readKafka, produceToKafka
+	sides["kafka_pipeline"] = copyInKafka
 }
+
+var writing = []kgo.Opt{kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(),
+	kgo.ProducerBatchCompression(kgo.NoCompression())}
 
 func connectKafka(ctx context.Context, options ...kgo.Opt) *kgo.Client {
 	client := must(kgo.NewClient(append(options, kgo.SeedBrokers(address))...))
@@ -33,8 +39,7 @@ func readKafka(ctx context.Context) int {
 }
 
 func produceToKafka(ctx context.Context) int {
-	client := connectKafka(ctx, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(),
-		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	client := connectKafka(ctx, writing...)
 	var acknowledged atomic.Int64
 	countRecord := func(_ *kgo.Record, err error) {
 		check(err)
@@ -45,5 +50,30 @@ func produceToKafka(ctx context.Context) int {
 		client.Produce(ctx, &kgo.Record{Topic: name, Key: keys[n%keyCount], Value: values[n%keyCount]}, countRecord)
 	}
 	check(client.Flush(ctx))
+	return int(acknowledged.Load())
+}
+
+func copyInKafka(ctx context.Context) int {
+	producer := connectKafka(ctx, append(writing, kgo.DefaultProduceTopic(name+"1"))...)
+	joined := make(chan struct{})
+	noteJoin := sync.OnceFunc(func() { close(joined) })
+	consumer := connectKafka(ctx, kgo.ConsumeTopics(name), kgo.ConsumerGroup(rand.Text()), kgo.DisableAutoCommit(),
+		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { noteJoin() }))
+	var acknowledged atomic.Int64
+	countRecord := func(_ *kgo.Record, err error) {
+		check(err)
+		acknowledged.Add(1)
+	}
+	<-joined
+	defer startClocks()()
+	for acknowledged.Load() < int64(records) {
+		fetches := consumer.PollRecords(ctx, batchRecords)
+		check(fetches.Err())
+		for record := range fetches.RecordsAll() {
+			producer.Produce(ctx, &kgo.Record{Key: record.Key, Value: record.Value}, countRecord)
+		}
+		check(producer.Flush(ctx))
+		check(consumer.CommitUncommittedOffsets(ctx))
+	}
 	return int(acknowledged.Load())
 }

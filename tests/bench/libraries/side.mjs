@@ -1,13 +1,15 @@
 // One side of a row of libraries.sh: side.mjs WORK RECORDS ADDRESS TOPIC.
+// The sides of pipelines.sh copy the records with their keys from TOPIC to TOPIC1.
 import { randomUUID } from "node:crypto";
 import { createRequire } from "node:module";
 import { Topic } from "../../../client/node/index.cjs";
 
 const { Kafka, logLevel } = createRequire(import.meta.url)("kafkajs"); // Only `require` looks at NODE_PATH.
-const RECORD_BYTES = 100;
+const RECORD_BYTES = 100, BATCH_RECORDS = 500;
 const [work, recordsText, address, name] = process.argv.slice(2);
 const records = Number(recordsText);
 const topic = new Topic(`http://${address}/topics/${name}`);
+const copies = new Topic(`http://${address}/topics/${name}1`);
 const kafka = new Kafka({ brokers: [address], logLevel: logLevel.NOTHING });
 const messages = Array.from({ length: 1000 }, (_, n) => {
 	const user = `user${String(n).padStart(3, "0")}`;
@@ -21,9 +23,57 @@ const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
 async function timed(run) {
 	const began = performance.now(), usage = process.cpuUsage();
 	await run();
-	console.log(`record_ns ${1e6 * (performance.now() - began) / records}`);
+	const elapsed = performance.now() - began;
+	console.log(`record_ns ${1e6 * elapsed / records}\nrecords_per_s ${1e3 * records / elapsed}`);
 	const { user, system } = process.cpuUsage(usage);
 	console.log(`cpu_ns ${1e3 * (user + system) / records}`);
+}
+
+/** @param {Topic} counted */
+const countStored = async (counted) => sum(Object.values(await counted.offsets({ at: "now" })));
+
+/** @param {{ data: Buffer }} record */
+const findKey = (record) => record.data.subarray(9, 16);
+
+/**
+ * Times a consumer that gives each batch or record to `store`. Returns the number of new copies.
+ * @param {"run" | "runBatches"} method @param {(work: any) => Promise<unknown>} store
+ */
+async function copy(method, store) {
+	await topic.consumer("positions", { until: "1d" }).run(() => {}); // This run only creates the directory.
+	const consumer = topic.consumer("positions"), before = await countStored(copies);
+	let left = records;
+	/** @param {any} work */
+	const handle = async (work) => {
+		await store(work);
+		left -= method === "run" ? 1 : work.length;
+		if (left <= 0) consumer.stop();
+	};
+	await timed(() => method === "run" ? consumer.run(handle) : consumer.runBatches(handle, { limit: BATCH_RECORDS }));
+	return await countStored(copies) - before;
+}
+
+/** @param {string} counted */
+async function countInKafka(counted) {
+	const admin = kafka.admin();
+	await admin.connect();
+	return sum((await admin.fetchTopicOffsets(counted)).map((/** @type {any} */ { high }) => Number(high)));
+}
+
+/**
+ * Times a new group's consumer from its join until `handle` returns true.
+ * @param {(batch: any, consumer: any) => Promise<boolean> | boolean} handle
+ */
+async function consumeKafka(handle) {
+	const consumer = kafka.consumer({ groupId: randomUUID() }), { promise, resolve, reject } = Promise.withResolvers();
+	consumer.on(consumer.events.CRASH, (event) => reject(event.payload.error));
+	await consumer.connect();
+	await consumer.subscribe({ topic: name, fromBeginning: true });
+	// This call returns when the consumer has joined its group.
+	await consumer.run({ autoCommit: false, async eachBatch({ batch }) {
+		if (await handle(batch, consumer)) resolve(undefined);
+	} });
+	await timed(() => promise);
 }
 
 /** @type {Record<string, () => Promise<number>>} Each side returns the number of records that it read or stored. */
@@ -54,8 +104,7 @@ const sides = {
 		return count;
 	},
 	async producer() {
-		const countStored = async () => sum(Object.values(await topic.offsets({ at: "now" })));
-		const producer = topic.producer(), before = await countStored();
+		const producer = topic.producer(), before = await countStored(topic);
 		await timed(async () => {
 			for (let sent = 0; sent < records; sent++) {
 				const { key, value } = messages[sent % messages.length];
@@ -63,36 +112,57 @@ const sides = {
 			}
 			await producer.flush();
 		});
-		return await countStored() - before;
+		return await countStored(topic) - before;
+	},
+	batches_append() {
+		return copy("runBatches", (batch) => copies.appendMany(batch.map(({ data }) => data), { keys: batch.map(findKey) }));
+	},
+	batches_send() {
+		const producer = copies.producer();
+		return copy("runBatches", async (batch) => {
+			for (const record of batch) await producer.send(record.data, { key: findKey(record) });
+		});
+	},
+	run_append() {
+		return copy("run", (record) => copies.append(record.data, { key: findKey(record) }));
+	},
+	run_send() {
+		const producer = copies.producer();
+		return copy("run", (record) => producer.send(record.data, { key: findKey(record) }));
 	},
 	async kafka_read() {
-		const consumer = kafka.consumer({ groupId: randomUUID() });
-		let size = 0, finish;
-		const finished = new Promise((resolve, reject) => {
-			finish = resolve;
-			consumer.on(consumer.events.CRASH, (event) => reject(event.payload.error));
-		});
-		await consumer.connect();
-		await consumer.subscribe({ topic: name, fromBeginning: true });
-		// This call returns when the consumer has joined its group.
-		await consumer.run({ autoCommit: false, async eachBatch({ batch }) {
+		let size = 0;
+		await consumeKafka((batch) => {
 			for (const message of batch.messages) size += message.value.length;
-			if (size >= records * RECORD_BYTES) finish();
-		} });
-		await timed(() => finished);
+			return size >= records * RECORD_BYTES;
+		});
 		return size / RECORD_BYTES;
 	},
 	async kafka_producer() {
-		const producer = kafka.producer(), admin = kafka.admin();
-		const countStored = async () => sum((await admin.fetchTopicOffsets(name)).map(({ high }) => Number(high)));
-		await Promise.all([producer.connect(), admin.connect()]);
-		const before = await countStored();
+		const producer = kafka.producer(), before = await countInKafka(name);
+		await producer.connect();
 		await timed(async () => {
 			for (let sent = 0; sent < records; sent += messages.length) {
 				await producer.send({ topic: name, acks: 1, messages: messages.slice(0, records - sent) });
 			}
 		});
-		return await countStored() - before;
+		return await countInKafka(name) - before;
+	},
+	async kafka_pipeline() {
+		const producer = kafka.producer(), output = `${name}1`, before = await countInKafka(output);
+		let left = records;
+		await producer.connect();
+		await consumeKafka(async (batch, consumer) => {
+			for (let first = 0; first < batch.messages.length; first += BATCH_RECORDS) {
+				const part = batch.messages.slice(first, first + BATCH_RECORDS);
+				const offset = String(Number(part.at(-1).offset) + 1);
+				await producer.send({ topic: output, acks: 1, messages: part.map(({ key, value }) => ({ key, value })) });
+				await consumer.commitOffsets([{ topic: name, partition: batch.partition, offset }]);
+				left -= part.length;
+			}
+			return left <= 0;
+		});
+		return await countInKafka(output) - before;
 	},
 };
 

@@ -1,0 +1,91 @@
+# shellcheck shell=bash
+# A keyed pipeline from topic to topic in each library, beside Kafka's clients. goals.sh sources this file after libraries.sh.
+#
+# The programs of libraries.sh copy from TOPIC to TOPIC1. A shape is PARTITIONSxRECORD_BYTES.
+#
+# shellcheck disable=SC2154,SC2317 # method.sh, broker.sh and libraries.sh set the variables, and run_rows calls the functions
+
+pipeline_shapes=(8x100 64x100 8x10000 64x10000)
+pipeline_languages=(python go node)
+pipeline_records=${BENCH_RECORDS:-200000}
+
+# Prints the number of records for $shape.
+count_shape() {
+	echo $((${shape#*x} > 100 ? (pipeline_records + 19) / 20 : pipeline_records))
+}
+
+copy_in_kafka() {
+	run_side kafka_pipeline "$(count_shape)" "$kafka_servers" "$shape-t"
+	sync kafka/0/data/"$shape"-t1-*/*.log
+}
+
+# Needs a broker with the partitions of $shape.
+compare_shape() {
+	local language records goal
+	records=$(count_shape)
+	language=python run_side fill "$records" "127.0.0.1:$port" t "${shape#*x}"
+	figure records_per_s krec/s 1e3
+	for language in "${pipeline_languages[@]}"; do
+		alternate 'kafka: copy_in_kafka' "append: run_library batches_append $records" "send: run_library batches_send $records"
+		title "${language_name[$language]} copies $records records of ${shape#*x} B on ${shape%x*} partitions; Kafka $kafka_version"
+		goal=
+		[ "$language ${shape#*x}" != 'python 100' ] || goal='>=2x'
+		show kafka "${kafka_client[$language]} ${kafka_client_version[$language]}"
+		show append 'batches, append_many' kafka "$goal"
+		show send 'batches, send' kafka
+	done
+}
+
+# warm_pipelines PRODUCER_LANGUAGE...: the load has both sizes, both widths and each client's requests.
+warm_pipelines() {
+	local shape language deadline=$((SECONDS + ${BENCH_WARMUP:-30}))
+	while [ $SECONDS -lt $deadline ]; do
+		for language; do
+			run_kafka_client kafka_producer written
+		done
+		for shape in 64x100 8x10000; do
+			for language in "${pipeline_languages[@]}"; do
+				copy_in_kafka
+			done
+		done
+	done
+}
+
+row_pipelines() {
+	local shape language producers
+	read -ra producers <<<"${BENCH_PRODUCERS:-}"
+	need_disk
+	prepare_peers "${pipeline_languages[@]}"
+	start_tuned_kafka
+	[ ${#producers[@]} -eq 0 ] || kafka_topic written 8
+	for shape in "${pipeline_shapes[@]}"; do
+		language=python run_side kafka_fill "$(count_shape)" "$kafka_servers" "$shape-t" "${shape#*x}" "${shape%x*}"
+	done
+	sync kafka/0/data/*/*.log
+	warm_pipelines "${producers[@]}" >/dev/null
+	for shape in "${pipeline_shapes[@]}"; do
+		topic_count=2 durably with_gateway "${shape%x*}" compare_shape
+	done
+	for language in "${producers[@]}"; do
+		with_gateway 8 compare_producer
+	done
+	kafka_stop
+}
+
+compare_singles() {
+	local language records=$(((pipeline_records + 199) / 200))
+	language=python run_side fill "$records" "127.0.0.1:$port" t 100
+	figure records_per_s rec/s
+	for language in "${pipeline_languages[@]}"; do
+		alternate "append: run_library run_append $records" "send: run_library run_send $records"
+		title "${language_name[$language]} copies $records records of 100 B on 8 partitions, one at a time"
+		show append 'run, append'
+		show send 'run, send' append '>=1x'
+	done
+}
+
+row_pipeline_singles() {
+	need_disk
+	prepare_clients "${pipeline_languages[@]}"
+	topic_count=2 durably with_gateway 8 compare_singles
+}
