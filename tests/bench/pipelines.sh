@@ -19,15 +19,27 @@ copy_in_kafka() {
 	sync kafka/0/data/"$shape"-t1-*/*.log
 }
 
+force_copies() {
+	bench produce t1 --duration "${ms}ms" -a forced --connections 64 --in-flight 1 --batch-records 1 --record-size 128
+}
+
+# prepare_backlog RECORDS RECORD_BYTES
+prepare_backlog() {
+	make_journals force_copies
+	language=python run_side fill "$1" "127.0.0.1:$port" t "$2"
+}
+
 # Needs a broker with the partitions of $shape.
 compare_shape() {
 	local language records goal
 	records=$(count_shape)
-	language=python run_side fill "$records" "127.0.0.1:$port" t "${shape#*x}"
+	prepare_backlog "$records" "${shape#*x}"
 	figure records_per_s krec/s 1e3
 	for language in "${pipeline_languages[@]}"; do
-		alternate 'kafka: copy_in_kafka' "append: run_library batches_append $records" "send: run_library batches_send $records"
-		title "${language_name[$language]} copies $records records of ${shape#*x} B on ${shape%x*} partitions; Kafka $kafka_version"
+		alternate 'kafka: copy_in_kafka' "append: run_library batches_append $records" \
+		    "send: run_library batches_send $records"
+		title "${language_name[$language]} copies $records records of ${shape#*x} B on ${shape%x*} partitions;" \
+		    "Kafka $kafka_version"
 		goal=
 		[ "$language ${shape#*x}" != 'python 100' ] || goal='>=2x'
 		show kafka "${kafka_client[$language]} ${kafka_client_version[$language]}"
@@ -74,7 +86,7 @@ row_pipelines() {
 
 compare_singles() {
 	local language records=$(((pipeline_records + 199) / 200))
-	language=python run_side fill "$records" "127.0.0.1:$port" t 100
+	prepare_backlog "$records" 100
 	figure records_per_s rec/s
 	for language in "${pipeline_languages[@]}"; do
 		alternate "append: run_library run_append $records" "send: run_library run_send $records"

@@ -245,10 +245,10 @@ def main() -> int:
     seed = os.environ.get("LOGBROKER_TEST_SEED") or random.randrange(2**31)
     print(f"LOGBROKER_TEST_SEED={seed}")
     scratch, build = examples.make_scratch("pipelines.", options.keep), os.environ["LOGBROKER_BUILD"]
-    python, go = [sys.executable, "-X", f"pycache_prefix={scratch}/pycache"], f"{build}/tests/pipelines/go-pipeline"
+    python, go = [sys.executable, "-S", "-X", f"pycache_prefix={scratch}/pycache"], f"{build}/tests/pipelines/go-pipeline"
     commands = {"python": [*python, f"{HERE}/pipeline.py"], "asyncio": [*python, f"{HERE}/pipeline_async.py"], "go": [go],
                 "node": ["node", f"{HERE}/pipeline.mjs"]}
-    os.environ.update(PYTHONPATH=str(HERE.parents[1] / "client/python"), GORACE="atexit_sleep_ms=0")
+    os.environ.update(PYTHONPATH=str(HERE.parents[1] / "client/python"), PYTHONDONTWRITEBYTECODE="", GORACE="atexit_sleep_ms=0")
     cases = {f"{language}:{way}": partial(run_inside, command, way, f"{seed} {language} {way}")
              for language, command in commands.items() for way in WAYS}
     chosen = examples.choose({name: name for name in cases}, options.cases)

@@ -37,16 +37,16 @@ const findKey = (record) => record.data.subarray(9, 16);
 
 /**
  * Times a consumer that gives each batch or record to `store`. Returns the number of new copies.
- * @param {"run" | "runBatches"} method @param {(work: any) => Promise<unknown>} store
+ * @param {"run" | "runBatches"} method @param {(given: any) => Promise<unknown>} store
  */
 async function copy(method, store) {
 	await topic.consumer("positions", { until: "1d" }).run(() => {}); // This run only creates the directory.
 	const consumer = topic.consumer("positions"), before = await countStored(copies);
 	let left = records;
-	/** @param {any} work */
-	const handle = async (work) => {
-		await store(work);
-		left -= method === "run" ? 1 : work.length;
+	/** @param {any} given */
+	const handle = async (given) => {
+		await store(given);
+		left -= method === "run" ? 1 : given.length;
 		if (left <= 0) consumer.stop();
 	};
 	await timed(() => method === "run" ? consumer.run(handle) : consumer.runBatches(handle, { limit: BATCH_RECORDS }));
@@ -115,7 +115,8 @@ const sides = {
 		return await countStored(topic) - before;
 	},
 	batches_append() {
-		return copy("runBatches", (batch) => copies.appendMany(batch.map(({ data }) => data), { keys: batch.map(findKey) }));
+		return copy("runBatches", (batch) =>
+			copies.appendMany(batch.map(({ data }) => data), { keys: batch.map(findKey) }));
 	},
 	batches_send() {
 		const producer = copies.producer();
@@ -156,7 +157,8 @@ const sides = {
 			for (let first = 0; first < batch.messages.length; first += BATCH_RECORDS) {
 				const part = batch.messages.slice(first, first + BATCH_RECORDS);
 				const offset = String(Number(part.at(-1).offset) + 1);
-				await producer.send({ topic: output, acks: 1, messages: part.map(({ key, value }) => ({ key, value })) });
+				const pairs = part.map(({ key, value }) => ({ key, value }));
+				await producer.send({ topic: output, acks: 1, messages: pairs });
 				await consumer.commitOffsets([{ topic: name, partition: batch.partition, offset }]);
 				left -= part.length;
 			}

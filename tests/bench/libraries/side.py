@@ -196,7 +196,7 @@ def copy_in_kafka() -> float:
             producer.flush()
             consumer.commit(asynchronous=False)
             left -= len(messages)
-    return count_in_kafka(consumer, output) - before
+    return count_in_kafka(connect_kafka(), output) - before  # The first consumer's requests would wait for its idle fetches.
 
 
 counted = {"follow": follow, "read": read, "consumer": consume, "producer": produce,
