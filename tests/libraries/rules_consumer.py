@@ -238,11 +238,14 @@ def until_ends_when_retention_has_removed_the_rest(scene: Scene) -> None:
 @rule(48, partitions=2)
 def until_unlocks_a_finished_partition(scene: Scene) -> None:
     scene.fill(["a"])
-    Job(scene.topic, share=[1, 2]).await_save(1, 0)
+    other = Job(scene.topic, share=[1, 2])
+    other.await_save(1, 0)
     waiting = Job(scene.topic, until="now")
     waiting.await_save(0, 1)
     catch_up(scene.topic, share=[0, 2])
-    waiting.stop()
+    waiting.run.goes_on(0)
+    other.stop()
+    waiting.run.result()
 
 
 @rule(48, partitions=2, seconds=3)
