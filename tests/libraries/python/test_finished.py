@@ -84,6 +84,25 @@ def test_a_caught_cancellation_ends_the_run_without_a_save() -> None:
     """)
 
 
+def test_a_cancellation_just_before_the_function_is_noticed_too() -> None:
+    run("""
+        logbroker._sent.Watch.begin = lambda _: asyncio.current_task().cancel()  # Ctrl-C can come at any line.
+        async def work(_):
+            try:
+                await asyncio.Event().wait()
+            except asyncio.CancelledError:
+                return
+        async def follow():
+            async for batch in later.follow("position", until="now"):
+                await work(batch)
+        for start in (lambda: later.consumer("job", until="now").run(work), follow,
+                      lambda: later.consumer("batches", until="now").run_batches(work)):
+            fail(asyncio.CancelledError, asyncio.run, start())
+        logbroker._sent.Watch.begin = lambda _: None
+        assert take_rest() == take_rest("batches") == "abc" and len(next(iter(topic.follow("position")))) == 3
+    """)
+
+
 def test_an_export_that_is_cancelled_does_not_end_normally() -> None:
     run_with_readers("""
         import itertools
