@@ -93,6 +93,13 @@ for (const call of ["run", "runBatches"]) {
 		assert.equal(readPlace(directory), "0");
 	});
 
+	test(`${call} awaits each returned thenable once, also in a nested array`, async (t) => {
+		const directory = makeDirectory(t), topic = new Topic(await serveLog(t, 1), quiet), saves = [];
+		const query = { then: (resolve) => nextTurn().then(() => resolve(saves.push(readPlace(directory)))) };
+		await topic.consumer(directory, { until: "now" })[call](() => [query, [query], Promise.resolve([query])]);
+		assert.deepEqual(saves, ["0", "0", "0"]);
+	});
+
 	test(`${call} refuses a returned iterator, whose work has not run`, async (t) => {
 		const directory = makeDirectory(t), topic = new Topic(await serveLog(t), quiet);
 		for (const lazy of [[1].values().map(String), (async function* () {})()])
