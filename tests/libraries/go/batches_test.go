@@ -50,6 +50,19 @@ func TestABatchMixesPartitionsAndIsSavedAfterItsFunction(t *testing.T) {
 	same(t, "the saves", listSaves(directory), "2:1:00000007 3:1:00000007")
 }
 
+func TestTheNextBatchBeginsWithTheNextPartition(t *testing.T) {
+	records := newSource(2, 2)
+	var starts journal
+	consumer := must(serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("limit") == "1" {
+			starts.warn("start " + r.FormValue("offset"))
+		}
+		records.serve(w, r)
+	}).NewConsumer(t.TempDir(), untilNow))
+	succeed(t, consumer.RunBatches(patient(t), 1, func(context.Context, logbroker.Batch) error { return nil }))
+	same(t, "requests that begin with partition 1", starts.count("start 1:0,0:1:"), 1)
+}
+
 func TestRunAndRunBatchesContinueEachOtherInTheirShare(t *testing.T) {
 	records, directory := newSource(1, 0), t.TempDir()
 	topic := serve(t, records.serve)

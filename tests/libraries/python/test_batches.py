@@ -117,6 +117,20 @@ def test_stop_saves_a_batch_unless_a_loop_over_it_was_left() -> None:
     """)
 
 
+def test_a_batch_is_not_handed_out_after_an_edit_of_its_file() -> None:
+    run("""
+        def work(batch):
+            seen.extend(batch)
+            with open(f"{directory}/1", "w") as file:
+                file.write("2")
+        fill(2)
+        for directory, _, run_batches in each_kind():
+            seen = []
+            assert "was changed while" in str(fail(logbroker.Error, run_batches, work, limit=1))
+            assert [record.partition for record in seen] == [0]
+    """)
+
+
 def test_a_wrong_limit_or_function_is_refused_before_the_run() -> None:
     run("""
         def produce(batch):
