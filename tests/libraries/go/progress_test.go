@@ -131,6 +131,15 @@ func TestTheWaitLeavesTheReportOfADroppedRecordToTheProgram(t *testing.T) {
 	expect(t, producer.Close(patient(t)), logbroker.ErrRefused)
 }
 
+func TestAConsumerNamesTheRecordThatHasCausedARefusedOne(t *testing.T) {
+	for _, name := range []string{"Run", "RunBatches"} {
+		var warnings journal
+		run := readerKinds[name](open(listen(t, newSource(1).serve), warnings.warn), t.TempDir(), untilNow)
+		expect(t, run(patient(t), forward(produce(t, refuse(413), quiet))), logbroker.ErrRefused)
+		same(t, "seek commands", warnings.count("/0 --to 1"), 1)
+	}
+}
+
 func TestAReaderIgnoresAProducerThatTookNothingSinceItsRecord(t *testing.T) {
 	forEachReader(t, func(t *testing.T, kind readerKind) {
 		producer := produce(t, hang(func() {}), quiet)

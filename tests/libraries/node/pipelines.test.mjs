@@ -81,6 +81,8 @@ for (const [call, read] of Object.entries(readers)) {
 		for (const producer of earlier) await producer.send("old");
 		await read(topic, directory, { until }, async () => {
 			for (const producer of [...detached, healthy]) await producer.send("new");
+			// A detached producer numbers its records itself, and may be far ahead of the others.
+			for (let i = 0; i < 1000; i++) await detached[0].send("new");
 			for (const producer of [earlier[0], detached[0]]) await assert.rejects(producer.close({ timeout: 0 }));
 		});
 		assert.equal(isSaved(directory), true);
@@ -113,6 +115,15 @@ for (const [call, read] of Object.entries(readers)) {
 		assert.deepEqual([seconds >= 30, stderr.match(RegExp(LATE, "g")).length, isSaved(directory)], [true, 2, false]);
 	});
 }
+
+test("a consumer names the record that has caused a refused one", async (t) => {
+	for (const read of [readers.run, readers.runBatches]) {
+		const warnings = [], topic = new Topic(await serveLog(t, 1), { warn: (text) => warnings.push(text) });
+		const producer = makeProducer(t, await serveRefusals(t));
+		await assert.rejects(read(topic, makeDirectory(t), { until }, () => producer.send("copy")), { status: 413 });
+		assert.match(warnings.at(-1), /logbroker seek .* events\/0 --to 1$/);
+	}
+});
 
 test("a stopped reader still saves if its producer succeeds", async (t) => {
 	const directory = makeDirectory(t), server = http.createServer(), producer = makeProducer(t, await listen(t, server));
