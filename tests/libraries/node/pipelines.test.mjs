@@ -88,6 +88,14 @@ for (const [call, read] of Object.entries(readers)) {
 		assert.equal(isSaved(directory), true);
 	});
 
+	test(`${call} saves nothing if a send without await is refused`, async (t) => {
+		const directory = makeDirectory(t);
+		const { status, stderr } = await start(t, await serveLog(t, 1), `const producer = topic.producer();
+			await ({ ${read} }).${call}(topic, "${directory}", { until: "now" }, () => void producer.send(""));`).ended;
+		assert.match(stderr, /RangeError/);
+		assert.deepEqual([status, isSaved(directory)], [1, false]);
+	});
+
 	/** Starts a program whose producer gets no answer. It prints how the reader has ended, and after how many seconds. */
 	const startStalled = async (t, directory, options, work) => start(t, await serveLog(t, 1), `
 		const producer = new Topic("${await serveSilence(t)}", { warn() {} }).producer();
