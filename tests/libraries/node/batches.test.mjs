@@ -108,6 +108,13 @@ for (const call of ["run", "runBatches"]) {
 	});
 }
 
+test("a function that leaves its work unfinished gets no advice to step over a record", async (t) => {
+	const warnings = [], topic = new Topic(await serveLog(t, 1), { warn: (text) => warnings.push(text) });
+	for (const work of [(batch) => batch.values(), (batch) => batch.forEach(async () => {})])
+		await assert.rejects(topic.consumer(makeDirectory(t), { until: "now" }).runBatches(work), TypeError);
+	assert.doesNotMatch(warnings.join(), /step over/);
+});
+
 for (const [reader, read] of Object.entries(readers)) {
 	test(`the batch of a ${reader} refuses a callback that returns a promise`, async (t) => {
 		await read(t, (batch) => {
