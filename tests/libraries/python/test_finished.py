@@ -47,9 +47,10 @@ def test_asyncio_awaits_a_returned_list_in_turn() -> None:
 def test_a_returned_generator_or_map_is_refused() -> None:
     warnings = run("""
         from concurrent.futures import ThreadPoolExecutor
+        from itertools import starmap
         from multiprocessing.pool import ThreadPool
         with ThreadPoolExecutor() as pool, ThreadPool(1) as other:
-            for make in map, filter, pool.map, other.imap, lambda work, items: (work(item) for item in items):
+            for make in map, filter, starmap, pool.map, other.imap, lambda work, items: (work(item) for item in items):
                 for method in "run", "run_batches":
                     run, run_async = (getattr(source.consumer("job", until="now"), method) for source in (topic, later))
                     assert "put list() around it" in str(fail(TypeError, run, lambda items: make(str, items)))
