@@ -15,6 +15,8 @@ for word; do
 	esac
 done
 
+# The builds for other processors name their linker.
+case " $* " in *' -fuse-ld='*) exec "$@" ;; esac
 # gold links a sanitizer's runtime in half the time, but prints a hundred harmless warnings about it.
 command -v ld.gold >/dev/null || exec "$@"
 messages=$("$@" -fuse-ld=gold 2>&1)
