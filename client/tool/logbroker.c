@@ -28,7 +28,7 @@ static const struct verb verbs[] = {
 	    "  logbroker consume --from -10 events/0\n"
 	    "  logbroker consume --from 1000 --to 2000 -o jsonl events/0\n"
 	    "  logbroker consume --checkpoint /srv/job/pos --exec ./job events\n"
-	    "  logbroker consume --checkpoint /srv/job/pos --exec-batch 'gzip >>all.gz' events\n",
+	    "  logbroker consume --checkpoint /srv/job/pos --exec-all ./report events\n",
 	    VERB_CONSUME, 1, 1, verb_consume },
 	{ "replay", "TOPIC[/PARTITION]", "the same as consume",
 	    "  logbroker replay --framing len32 events/0 > copy.len32\n",

@@ -170,7 +170,7 @@ set_defaults(struct options *options)
 		.before_ms = -1,
 		.now_ms = clock_wall_ms(),
 		.count = INT64_MAX,
-		.max_bytes = 1024 * 1024,
+		.max_bytes = OPTIONS_MAX_BYTES,
 		.on_gap = LB_GAP_FAIL,
 	};
 }

@@ -124,6 +124,8 @@ find_contradiction(const struct verb *verb, const struct options *options)
 	/* Such a reader would start at the present end, and so get records from before that time. */
 	if (reader && is_since_ahead(options) && (options->checkpoint != NULL || options->to != OPTIONS_TO_END))
 		return since_ahead;
+	if (options->unit == OPTIONS_UNIT_ALL && options_is_endless(options))
+		return "--exec-all runs its command after the last record, but this run has no end; use consume, or --exec-batch";
 	if (options->from == OPTIONS_FROM_CHECKPOINT && options->checkpoint == NULL)
 		return "--from checkpoint needs --checkpoint FILE";
 	return NULL;

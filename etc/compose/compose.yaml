@@ -70,10 +70,8 @@ services:
   consumer:
     <<: *confined
     image: logbroker
-    # The output is a pipe, so without --exec-batch each stop would repeat the last record.
-    command: >-
-      logbroker -b broker follow --checkpoint /positions/sample --timeout off
-      --linger 1s --framing lines --exec-batch cat events
+    # This sample only prints into the container's log, which may miss records. For real work, use --exec instead of --allow-pipe.
+    command: logbroker -b broker follow --checkpoint /positions/sample --timeout off --allow-pipe events
     user: "9092:9092"
     volumes:
       - positions:/positions

@@ -27,7 +27,8 @@ the_released_tool_works() {
 	supervisor=$build/logsupervisor start_broker
 	for ack in none written forced; do
 		seq -f "$ack%g" 3000 | tee sent | logbroker produce -a "$ack" t
-		logbroker consume --checkpoint cp t | sort | cmp - <(sort sent)
+		logbroker consume --checkpoint cp t >out
+		sort out | cmp - <(sort sent)
 		logbroker restart-worker 0
 	done
 	[ "$(logbroker topics -o jsonl | wc -l)" -eq 4 ]
@@ -45,7 +46,8 @@ data_and_checkpoints_survive_upgrade_and_downgrade() {
 		supervisor=$programs/logsupervisor start_broker
 		seq -f "$((round += 1))-%g" 100 >sent
 		"$programs/logbroker" produce t sent
-		"$programs/logbroker" consume --checkpoint cp t | sort | cmp - <(sort sent)
+		"$programs/logbroker" consume --checkpoint cp t >out
+		sort out | cmp - <(sort sent)
 		[ "$("$programs/logbroker" consume t | wc -l)" -eq $((round * 100)) ]
 		stop_broker
 	done

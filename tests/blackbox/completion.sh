@@ -55,6 +55,8 @@ tab_completes_in() {
 		logbroker cons|ume
 		~/logbroker --timeout 5 resta|rt-worker
 		logbroker consume --on|-gap
+		logbroker consume --exec-a|ll
+		logbroker follow --allow|-pipe
 		logbroker produce --on|-bad-record
 		logbroker produce --fro|
 		logbroker produce --ex|pect

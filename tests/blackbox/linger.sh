@@ -1,9 +1,9 @@
 #!/bin/bash
-# The tool's --linger for readers, and its warning of frequent saves. A linger of an hour shows what never waits for it.
+# The tool's --linger for readers. A linger of an hour shows what never waits for it.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
-# Thousands of flushes, and no check needs a disk.
+# No check needs a disk.
 [ ! -w /dev/shm ] || export TMPDIR=/dev/shm
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"
@@ -76,7 +76,7 @@ a_signal_does_not_wait_and_loses_nothing() {
 	produce_singly b
 	kill "$reader"
 	reader_ends_with 0
-	[ "$(logbroker consume --checkpoint position t)" = b ]
+	[ "$(logbroker consume --allow-pipe --checkpoint position t)" = b ]
 }
 
 until_does_not_wait() {
@@ -102,26 +102,6 @@ a_wrong_time_is_named() {
 	grep -qF -e "--linger '$1': must be a time" reader.err
 }
 
-# frequent_saves_warn_once ADVICE OPTION...: each command causes the next record. An empty ADVICE means no warning.
-frequent_saves_warn_once() {
-	start_broker
-	produce_singly a
-	logbroker follow --since 1h -n 1210 --exec-batch 'echo a' "${@:2}" t 2>reader.err |
-	    logbroker produce --linger 0 t
-	if [ -z "$1" ]; then
-		has_status 1 grep linger reader.err
-	else
-		[ "$(grep -c "position was saved 1200 times within ten minutes.*$1" reader.err)" -eq 1 ]
-	fi
-}
-
-a_backlog_never_warns() {
-	start_broker
-	seq 1001 2210 | logbroker produce t
-	logbroker follow --from earliest --checkpoint position -n 1210 --max-bytes 12 --exec-batch : t 2>reader.err
-	has_status 1 grep linger reader.err
-}
-
 echo "Running suite(s): linger"
 check records_gather_until_they_fill_a_request follow --from earliest
 check records_gather_until_they_fill_a_request tail -f
@@ -137,9 +117,4 @@ check a_small_bare_number_gets_a_hint
 for time in -1s 5x '' 7d; do
 	check a_wrong_time_is_named "$time"
 done
-check frequent_saves_warn_once 'add --linger 5s' --checkpoint position
-check frequent_saves_warn_once 'raise the linger' --checkpoint position --linger 1ms
-check frequent_saves_warn_once '' --checkpoint position --linger 0
-check frequent_saves_warn_once ''
-check a_backlog_never_warns
 finish

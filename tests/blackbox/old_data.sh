@@ -135,8 +135,8 @@ old_checkpoint_resumes() {
 	unpack "$1/checkpoint"
 	unpack "$1/stopped"
 	topics=$(<topics.ini) start_broker
-	logbroker consume --checkpoint position file_crc32c_all | cmp - <(seq -f %0300g 50 "$2")
-	logbroker consume --checkpoint position file_crc32c_all | cmp - /dev/null
+	logbroker consume --allow-pipe --checkpoint position file_crc32c_all | cmp - <(seq -f %0300g 50 "$2")
+	logbroker consume --allow-pipe --checkpoint position file_crc32c_all | cmp - /dev/null
 	stop_without_errors
 }
 

@@ -95,13 +95,13 @@ short_producers_spread() {
 
 an_added_partition_counts_as_the_job_reads_it() {
 	topics='t = 1' start_broker
-	logbroker consume --checkpoint pos t
+	logbroker consume --checkpoint pos t >/dev/null
 	stop_broker
 	topics='t = 2' start_broker
 	seq 500 | logbroker produce t/1
 	lags_are '0:0 1:500'
 	grep -q 'pos has no position for t/1' report.err
-	[ "$(logbroker consume --checkpoint pos t | wc -l)" -eq 500 ]
+	[ "$(logbroker consume --allow-pipe --checkpoint pos t | wc -l)" -eq 500 ]
 	lags_are '0:0 1:0'
 	[ ! -s report.err ]
 	stop_broker
@@ -132,7 +132,7 @@ a_list_selects_partitions() {
 
 the_lag_counts_only_the_selection() {
 	start_broker
-	logbroker consume --checkpoint pos t/1
+	logbroker consume --checkpoint pos t/1 >/dev/null
 	fill
 	lags_are 1:2
 	logbroker consume --checkpoint pos -p 0,2 t >out
@@ -153,7 +153,7 @@ the_lag_counts_only_the_selection() {
 every_position_is_reported() {
 	start_broker
 	for partition in 0 1 2 3; do
-		logbroker consume --checkpoint pos t/$partition
+		logbroker consume --checkpoint pos t/$partition >/dev/null
 	done
 	fill
 	lags_are '0:1 1:2 2:3 3:4'

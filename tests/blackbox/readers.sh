@@ -12,15 +12,23 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../kit/skip.sh"
 
 no_failure_or_signal_makes_a_reader_skip_a_record() {
-	topics=$(printf '%s = 3\n' {exec,batch,pipe}-{consume,follow}-{sh,python}) start_broker
-	python3 "$here/readers.py" "$@"
+	local namespace=()
+	[ "${1:-}" != --disks ] || namespace=(unshare -m)
+	topics=$(printf '%s = 3\n' {exec,batch,all}-{consume,follow}-{sh,python} file-{consume,follow}) start_broker
+	"${namespace[@]}" python3 "$here/readers.py" "$@"
 	stop_broker
 }
 
+can_make_disks() {
+	[[ -w /dev/loop-control && -x /sbin/mkfs.ext4 ]] && unshare -m true 2>/dev/null
+}
+
 echo "Running suite(s): readers"
-if lack=$("$here/../kit/runtimes.sh" python3); then
-	check no_failure_or_signal_makes_a_reader_skip_a_record "$@"
-else
+if ! lack=$("$here/../kit/runtimes.sh" python3); then
 	skip "$lack" no_failure_or_signal_makes_a_reader_skip_a_record
+elif [ "${1:-}" = --disks ] && ! can_make_disks; then
+	skip 'needs root, loop devices and mkfs.ext4' no_failure_or_signal_makes_a_reader_skip_a_record
+else
+	check no_failure_or_signal_makes_a_reader_skip_a_record "$@"
 fi
 finish

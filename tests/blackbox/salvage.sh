@@ -43,7 +43,7 @@ changes_nothing() {
 fill_log() {
 	topics=$'events = 2\n[log]\nsegment_bytes = 1KiB\nwrite_mode = '${1:-file}
 	start_broker
-	logbroker consume --checkpoint pos events
+	logbroker consume --checkpoint pos events >/dev/null
 	seq -f %092g 0 34 | logbroker produce -a forced --batch-records 5 --linger 20s events/0
 	seq -f %092g 100 109 | logbroker produce -a forced events/1
 }
@@ -251,7 +251,7 @@ fill_log_with_a_secret() {
 	topics='events = 8'
 	LOGBROKER_CONTROL=$PWD/control.sock # the recipe changes the directory
 	LOGBROKER_TEST_WORKERS=1 start_broker
-	logbroker consume --checkpoint pos events
+	logbroker consume --checkpoint pos events >/dev/null
 	{ seq -f %092g 0 34; echo hunter2; } | logbroker produce -a forced events/0
 	printf 'two\nlines\377' | logbroker produce -a forced --framing none events/0
 	erase='s/orders/events/; s/read -r secret/& <<<hunter2/'
@@ -267,7 +267,7 @@ a_secret_is_erased() {
 	has_status 1 compgen -G 'tmp.*'
 	logbroker consume events/0 | cmp - <(seq -f %092g 0 34; printf 'two\nlines\377\n')
 	echo next | logbroker produce events/0
-	[ "$(logbroker consume --checkpoint pos events/0)" = next ]
+	[ "$(logbroker consume --allow-pipe --checkpoint pos events/0)" = next ]
 	stop_broker
 }
 
@@ -314,7 +314,7 @@ one_topic_is_restored() {
 	start_broker
 	logbroker seek --checkpoint pos orders --apply --at-most "$(sed -n 's/.*position of orders: //p' recipe.err)" >seek.err 2>&1
 	echo 6 | logbroker produce orders/1
-	[ "$(logbroker consume --checkpoint pos orders)" = 6 ]
+	[ "$(logbroker consume --allow-pipe --checkpoint pos orders)" = 6 ]
 	logbroker consume orders | cmp - <(seq 6)
 	logbroker consume orders-1 | cmp - <(seq 3)
 	stop_broker

@@ -291,7 +291,7 @@ a_job_keeps_its_own_partitions() {
 	seek job/odd t --at-most 0:2,1:7 --apply
 	[ "$(offsets_of job/odd)" = '- 7' ]
 	seek job/odd t --to 8 --apply
-	[ "$(logbroker consume --checkpoint job/odd t/1)" = 9 ]
+	[ "$(logbroker consume --allow-pipe --checkpoint job/odd t/1)" = 9 ]
 	leaves_files 0 'nothing to move' job/odd t --to end --apply
 	leaves_files 2 'has no position for t/0' job/odd t --to 0:1,1:1 --apply
 	stop_broker

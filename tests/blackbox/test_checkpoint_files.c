@@ -35,7 +35,7 @@ static const struct script scripts[] = {
 	    "1\nexit 0\n2\nexit 0\n", NULL },
 	{ "a failure names its remedy",
 	    "for command in 'consume --checkpoint no/cp t' 'consume --checkpoint . t' 'produce t no' 'verify no'; do\n"
-	    "  logbroker $command 2>&1 | sed 's/.*; //'\n"
+	    "  logbroker $command 2>&1 >out | sed 's/.*; //'\n"
 	    "done",
 	    "create its directory\nname a file\ncheck the path\n"
 	    "to send text, run: echo TEXT | logbroker produce t\ncheck the path\n", NULL },
@@ -88,9 +88,12 @@ static const struct script scripts[] = {
 	/* The command inherits the library, which only our programs can load if it was built with a sanitizer. */
 	{ "a command's output that cannot be flushed does not count as read",
 	    "seq 3 | logbroker produce t\n"
-	    "NFS_FULL=1 ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 LD_PRELOAD=$build/tests/faults/nfs_preload.so \\\n"
-	    "  logbroker consume --checkpoint cp --exec 'logbroker --version' t >out; echo exit $?; positions",
-	    "exit 1\n0\n", "cannot flush standard output" },
+	    "run() { NFS_FULL=1 ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 \\\n"
+	    "  LD_PRELOAD=$build/tests/faults/nfs_preload.so logbroker consume --checkpoint cp $1 'logbroker --version' t; }\n"
+	    "for option in --exec --exec-batch --exec-all; do\n"
+	    "  run $option >out; apart=$?; run $option >>out 2>&1; echo exit $apart $?\n"
+	    "done; positions",
+	    "exit 1 1\nexit 1 1\nexit 1 1\n0\n", "cannot flush standard output" },
 };
 
 int

@@ -805,7 +805,7 @@ run_tool_examples(const char *name, const char *restored)
 	const struct stand_in stand_ins[] = { { "/var/lib/logbroker", broker.data_dir }, { "/backup/logbroker", "backup" },
 		{ "/run/logbroker/broker.sock", broker.unix_path }, { "/srv/restored", restored }, { "--from 4700", "--from 0" },
 		{ "/var/log/events.log", "events.log" }, { "follow --checkpoint /srv/job/pos", "follow -n 5 --checkpoint rotated" },
-		{ "/srv/job/", "" }, { "--linger 5s", "--linger 10ms" }, { NULL, NULL } };
+		{ "/srv/job/", "" }, { "--linger 5s", "--linger 10ms" }, { "./report", "./job" }, { NULL, NULL } };
 	char *page = read_page(name);
 	const char *at = strstr(page, "\n.Sh DESCRIPTION");
 	struct wire_bytes block = { 0 };

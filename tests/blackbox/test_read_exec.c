@@ -23,7 +23,7 @@ static const struct script scripts[] = {
 	    "logbroker consume --checkpoint cp --exec-batch 'kill -9 $$' t; echo exit $?\n"
 	    "logbroker consume --checkpoint cp --exec-batch cat t",
 	    "1\nexit 10\nexit 10\n2\n3\n", "exited with status 1; offset 1 does not" },
-	{ "the position is saved before the next command starts",
+	{ "in a backlog, the position is saved before the next command starts",
 	    "seq 3 | logbroker produce t\n"
 	    "logbroker consume --checkpoint cp --max-bytes 9 --exec-batch 'grep ^partition cp' t",
 	    "partition 0 0\npartition 0 1\npartition 0 2\n", NULL },
@@ -31,23 +31,17 @@ static const struct script scripts[] = {
 	    "seq -f %0999g 300 | logbroker produce t\n"
 	    "logbroker consume --checkpoint cp --exec-batch true t; echo exit $?; positions",
 	    "exit 0\n300\n", NULL },
-	{ "a command that reads only a part causes one warning, and its batches count as read",
+	{ "a partly read batch fails in each framing, and also if the command seeks back",
 	    "seq 7 | logbroker produce t\n"
-	    "logbroker consume --checkpoint cp --max-bytes 27 --exec-batch 'read n; echo $n' t 2>err; echo exit $?; positions\n"
-	    "grep -c warning err; grep -c 'stop this reader and run logbroker seek .* t/0 --to 0$' err; cat err >&2",
-	    "1\n4\n7\nexit 0\n7\n1\n1\n",
-	    "t/0: the command of --exec-batch read only 2 of 6 bytes, but offsets 0 to 2 count as read" },
-	{ "the warning also sees other framings, and a command that seeks back",
-	    "seq 7 | logbroker produce t\n"
-	    "warns() { logbroker consume t \"$@\" 2>&1 | grep -c 'read only'; }\n"
-	    "warns --exec-batch 'bash -c read'; warns -o jsonl --exec-batch 'read r'\n"
-	    "warns --framing len32 --exec-batch 'dd bs=5 count=1'",
-	    "1\n1\n1\n", NULL },
-	{ "a command that reads all, reads nothing, reopens its input or fails causes no such warning",
+	    "run() { logbroker consume t \"$@\" >out; echo exit $?; }\n"
+	    "run --exec-batch 'bash -c read'; run -o jsonl --exec-batch 'read r'\n"
+	    "run --framing len32 --exec-batch 'dd bs=5 count=1'",
+	    "exit 10\nexit 10\nexit 10\n", "read only a part of its input" },
+	{ "a command that reads all, reads nothing, reopens its input or fails gets no such message",
 	    "seq 7 | logbroker produce t\n"
 	    "for command in cat 'while read n; do :; done' true 'cat /dev/stdin' 'read n; false'; do\n"
 	    "  for form in '-o text' '-o json' '--framing len32'; do logbroker consume $form --exec-batch \"$command\" t; done\n"
-	    "done 2>&1 >out | grep -c warning",
+	    "done 2>&1 >out | grep -c 'read only'",
 	    "0\n", NULL },
 	{ "the examples of the help run a job for each record, and stop at a failure",
 	    "printf '%s\\n' ' a\\n  *' '' -n bad last | logbroker produce t\n"
@@ -97,7 +91,7 @@ static const struct script scripts[] = {
 	    "echo 1 | logbroker produce t\n"
 	    "says() { logbroker consume t \"$@\" cat 2>&1 | grep -c 'for whole batches, use --exec-batch'; }\n"
 	    "says --linger 5s --exec; says --max-bytes 1K --exec; says --exec; says --linger 5s --exec-batch",
-	    "1\n1\n0\n0\n", NULL },
+	    "1\n0\n0\n0\n", NULL },
 	{ "a command without a shell does what the shell would do",
 	    "echo 1 | logbroker produce t; echo 'echo $# $A \"$@\"' >job; chmod +x job; touch locked\n"
 	    "for command in ' ./job  a=b c ' 'A=1 ./job' './job j*' 'exit 3' : ./missing ./locked; do\n"
@@ -119,8 +113,8 @@ static const struct script scripts[] = {
 	    "done; logbroker consume t",
 	    "2\n1\n3\n1\n2\n{\n}\nc\n", NULL },
 	{ "a second command is refused, because the first would miss its records",
-	    "for second in --exec --exec-batch; do logbroker consume --exec cat $second wc t; echo exit $?; done",
-	    "exit 2\nexit 2\n", "only one command can get the records" },
+	    "for second in --exec --exec-batch --exec-all; do logbroker consume --exec cat $second wc t; echo exit $?; done",
+	    "exit 2\nexit 2\nexit 2\n", "only one command can get the records" },
 	{ "a signal lets the command finish and starts no other",
 	    "seq 3 | logbroker produce t\n"
 	    "logbroker follow --from 0 --checkpoint cp --max-bytes 9 --exec-batch 'kill $PPID; cat' t; echo exit $?; positions",
@@ -137,7 +131,7 @@ static const struct script scripts[] = {
 	    "exit 143\n0\n", NULL },
 	{ "the command inherits no descriptor, limit or ignored signal",
 	    "seq 3 | logbroker produce t; ulimit -S -n 200\n"
-	    "show='ls /proc/self/fd; ulimit -n; sh -c \"kill -PIPE \\$\\$\"; echo $?'\n"
+	    "show='ls /proc/self/fd; ulimit -n; sh -c \"kill -PIPE \\$\\$\" || echo $?'\n"
 	    "env --default-signal=PIPE sh -c \"$show\" >expected\n"
 	    "env --ignore-signal=CHLD logbroker consume --checkpoint cp --exec-batch \"$show\" t >out\n"
 	    "echo exit $?; diff expected out",

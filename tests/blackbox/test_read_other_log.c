@@ -8,7 +8,7 @@ static const struct script scripts[] = {
 	    "seq -f a%g 100 | logbroker produce t; logbroker consume --checkpoint cp t >out\n"
 	    "broker stop; rm -r data/t-0; broker start; seq -f b%g 150 | logbroker produce t\n"
 	    "for verb in consume \"follow -n 1\"; do logbroker $verb --checkpoint cp t; echo exit $?; done; positions\n"
-	    "logbroker consume --from 100 --to 100 --checkpoint cp t; logbroker consume --checkpoint cp t | wc -l",
+	    "logbroker consume --from 100 --to 100 --checkpoint cp t; logbroker consume --allow-pipe --checkpoint cp t | wc -l",
 	    "exit 8\nexit 8\n100\n50\n", "this is not the log" },
 	{ "a log with as many records of another size is refused",
 	    "seq -f a%g 100 | logbroker produce t; logbroker consume --checkpoint cp t >out\n"

@@ -26,6 +26,12 @@ static const struct script scripts[] = {
 	    "logbroker tail t2/1; echo exit $?\n"
 	    "paced logbroker consume --timeout 2 --checkpoint cp t2; echo exit $?; grep partition cp",
 	    "b\nexit 0\nb\nexit 5\npartition 1 1\n", "last error: t2/0 is closed" },
+	{ "after an outage, the command of --exec-all does not start",
+	    "seq 3 | logbroker produce t\n"
+	    "paced logbroker consume --to 5 --timeout 2 --checkpoint cp --exec-all cat t 2>err &\n"
+	    "await grep -q 'waiting for more records' err; broker stop; wait $!; echo exit $?; positions\n"
+	    "broker start; cat err >&2",
+	    "exit 4\n0\n", "the command of --exec-all was not started" },
 	{ "a follower that missed a partition does not exit with 0",
 	    "echo a | logbroker produce -p 0 t2; echo b | logbroker produce -p 1 t2\n"
 	    "broker stop; mv data/t2-1 away; touch data/t2-1; broker start\n"

@@ -414,7 +414,7 @@ START_TEST(C04_real_broker_readers_with_a_checkpoint_are_killed_and_lose_nothing
 {
 	enum { RECORDS = 200000 };
 	struct wire_bytes lines = { 0 };
-	char kept[BROKER_PATH_BYTES + 16], command[BROKER_PATH_BYTES + 64];
+	char kept[BROKER_PATH_BYTES + 16], command[BROKER_PATH_BYTES + 80];
 	uint8_t *seen = calloc(RECORDS, 1);
 	bool ended = false;
 
@@ -426,7 +426,7 @@ START_TEST(C04_real_broker_readers_with_a_checkpoint_are_killed_and_lose_nothing
 	start("t = 3\n", NULL);
 	good_run("produce t", lines.data, lines.length);
 	snprintf(kept, sizeof kept, "%s/position", broker.directory);
-	snprintf(command, sizeof command, "consume --max-bytes 4000 --checkpoint %s t", kept);
+	snprintf(command, sizeof command, "consume --max-bytes 4000 --allow-pipe --checkpoint %s t", kept);
 	for (int round = 0; round < 200 && !ended; round++) {
 		int ends[2];
 		FILE *out;

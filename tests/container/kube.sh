@@ -411,7 +411,8 @@ the_drill_restores_beside_the_running_broker() {
 
 # mailer_prints RECORDS
 mailer_prints() {
-	[ "$(in_tools logbroker -b logbroker consume --timeout 5s --checkpoint /positions/mailer orders | xargs || true)" = "$1" ]
+	[ "$(in_tools logbroker -b logbroker consume --timeout 5s --checkpoint /positions/mailer --allow-pipe orders |
+	    xargs || true)" = "$1" ]
 }
 
 repair_and_seek_get_a_consumer_past_a_damaged_record() {

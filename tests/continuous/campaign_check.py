@@ -79,7 +79,7 @@ class Restore:
 
     def check_consumers(self, broker: Broker) -> None:
         places = {name: self.home / "positions" / path.relative_to("/") for name, path in self.load.directories.items()}
-        records = read_records(broker, "--checkpoint", places["tool"] / "position", "kept")
+        records = read_records(broker, "--allow-pipe", "--checkpoint", places["tool"] / "position", "kept")
         got = {"tool": [(record["partition"], record["offset"]) for record in records], "library": []}
         consumer = logbroker.Topic(broker.kept_url).consumer(places["library"], until="now")
         consumer.run(lambda record: got["library"].append((record.partition, record.offset)))

@@ -32,7 +32,7 @@ a_restored_consumer_continues_at_its_position() {
 	[ ! -e job ]
 	restore 0 --positions positions
 	serve_restored
-	logbroker consume --checkpoint "positions$PWD/job/position" t | cmp - <(seq -f %092g 13 25)
+	logbroker consume --allow-pipe --checkpoint "positions$PWD/job/position" t | cmp - <(seq -f %092g 13 25)
 }
 
 directories_keep_their_names_and_modes() {

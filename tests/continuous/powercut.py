@@ -1,13 +1,16 @@
-"""Disks that lose unflushed data, for the writer's state and for its destination in campaign.py.
+"""Disks that lose unflushed data, for the writer's state and its destination in campaign.py, and for the output of readers.
 
 Each has `path`, the directory that it holds. No process may use that directory during `cut`.
 """
 
+import errno
 import os
 import random
 import shutil
 import stat
 import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 
@@ -120,6 +123,21 @@ class Ext4Disk:
 
     def note_flush(self, path: Path) -> None:
         pass
+
+    @contextmanager
+    def fill(self, free_bytes: int) -> Iterator[None]:
+        """Leave only about so much space."""
+        path = self.path / "filler"
+        with path.open("wb") as filler:
+            try:
+                os.posix_fallocate(filler.fileno(), 0, self.image.stat().st_size)
+            except OSError as error:
+                if error.errno != errno.ENOSPC:  # ext4 keeps what it has allocated until then.
+                    raise
+            filler.truncate(path.stat().st_size - free_bytes)
+            os.fsync(filler.fileno())
+        yield
+        path.unlink()
 
     def cut(self, chance: random.Random, loss: float) -> None:
         """Keep only what has reached the device. Without `loss`, the kernel has just written everything."""

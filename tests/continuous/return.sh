@@ -147,7 +147,7 @@ checkpoint_puts_the_saved_files_back_and_keeps_the_others_aside() {
 	diff -r saved var/job/.before-restore.2
 	serve_restored
 	put 106 107
-	logbroker consume --checkpoint var/job/position t | cmp - <(seq -f %092g 106 107)
+	logbroker consume --allow-pipe --checkpoint var/job/position t | cmp - <(seq -f %092g 106 107)
 	rm -r state
 	dest=second
 	back_up --checkpoint var/job

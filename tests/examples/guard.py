@@ -72,7 +72,7 @@ def find_unsafe_units() -> Iterator[str]:
 
 
 def find_wasteful_followers() -> Iterator[str]:
-    """Without a linger, these followers save their position after almost every record."""
+    """Without a linger, these followers run their command or save their position after almost every record."""
     follower = r"(?s)\blogbroker .*\b(?:follow|tail -f) .*--exec-batch|\.follow\(position="
     for page in ["README.md", *(path.name for path in PAGES)]:
         for command in (command for display in list_displays(page) for command in split_commands(display)):

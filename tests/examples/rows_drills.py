@@ -26,7 +26,7 @@ MAILER = 'env PYTHONPATH="$TOP/client/python" python3 -Bu mailer.py'
 CONSUMERS = {
     "mailer": [f"{MAILER} 0 2", f"{MAILER} 1 2"],
     "audit": ["node audit.mjs"],
-    "forward/events.pos": ["logbroker follow --checkpoint /var/lib/forward/events.pos --exec-batch cat orders"],
+    "forward/events.pos": ["logbroker follow --checkpoint /var/lib/forward/events.pos orders"],
 }
 # The pause lets the consumers pass the end of the backup, which shows a recipe that copies their positions too late.
 STAND_INS = 'systemctl() { :; }; runuser() { "${@:4}" && sleep "${PAUSE-0.3}"; }'

@@ -132,7 +132,7 @@ a_position_of_another_log_is_marked_as_incomplete() {
 	reports_only '' 'position 2 is beyond the log end 0' of-t t
 	grep -qF 'after a restore, see "Rewind consumers" in logbroker-operations(7)' report.err
 	reports_only 0 'u/1, which does not exist' of-u u
-	if logbroker consume --checkpoint job t 2>report.err; then false; fi
+	if logbroker consume --checkpoint job t >out 2>report.err; then false; fi
 	grep -q '^logbroker: job does not fit this log: .*; after a restore, see "Rewind consumers"' report.err
 	stop_broker
 }
@@ -458,7 +458,7 @@ a_restarted_jobs_gap_counts_once() {
 	write 3 t/0
 	logbroker trim t --all --apply >out
 	sleep 1.1	# For a second, a new reader may still ask for the former log start.
-	logbroker consume --checkpoint job t 2>report.err && false
+	logbroker consume --checkpoint job t >out 2>report.err && false
 	grep -q 'records are gone' report.err
 	await overtaken_are '1 0'
 	for _ in first second; do
@@ -486,7 +486,7 @@ a_new_checkpoint_is_reported_once() {
 	local new
 	new="$(pwd -P)/job is a new checkpoint, so this run"
 	start_with 't = 2'
-	logbroker consume --checkpoint early t 2>report.err
+	logbroker consume --checkpoint early t >out 2>report.err
 	write 3 t/0 t/1
 	logbroker consume --checkpoint early t >out 2>>report.err
 	logbroker consume --checkpoint chosen --from earliest t >out 2>>report.err

@@ -88,9 +88,9 @@ the_tool_stops_at_a_gap_and_names_the_next_offset() {
 
 a_checkpoint_passes_the_gap_at_the_end() {
 	serve
-	logbroker consume --on-gap earliest --checkpoint position t/0 2>said.err | cmp - <(print_survivors 0)
+	logbroker consume --on-gap earliest --allow-pipe --checkpoint position t/0 2>said.err | cmp - <(print_survivors 0)
 	print_records 0 105-106 | logbroker produce t/0
-	logbroker consume --checkpoint position t/0 | cmp - <(print_records 0 105-106)
+	logbroker consume --allow-pipe --checkpoint position t/0 | cmp - <(print_records 0 105-106)
 	stop_broker
 }
 
@@ -106,7 +106,7 @@ a_checkpoint_inside_a_gap_goes_on() {
 	rm -r data
 	mv repaired data
 	serve
-	logbroker consume --on-gap earliest --checkpoint position t/0 2>said.err | cmp - <(print_records 0 60-99)
+	logbroker consume --on-gap earliest --allow-pipe --checkpoint position t/0 2>said.err | cmp - <(print_records 0 60-99)
 	get "/records?on_gap=earliest&partitions=0&offset=$(header Stream-Next-Offset)" | cmp - <(print_records 0 60-79)
 	[ "$(header Logbroker-Skipped-Offsets)" = 0:50-59 ]
 	stop_broker
@@ -185,7 +185,7 @@ a_position_of_another_log_is_refused_before_the_gap() {
 	for path in '/records?' '/records?limit=5&' '/records?limit=0&' '/records?until=now&' '/offsets?'; do
 		refuses "${path}on_gap=earliest&offset=$position" 409 'another record at offset 39'
 	done
-	has_status 8 logbroker consume --on-gap earliest --checkpoint position t/0 2>said.err
+	has_status 8 logbroker consume --on-gap earliest --checkpoint position t/0 >/dev/null 2>said.err
 	grep -q 'not the log' said.err
 	stop_broker
 }

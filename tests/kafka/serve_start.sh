@@ -197,7 +197,7 @@ on_gap_gets_a_reader_past_empty_values() {
 	grep -q 't/1: skipped 1 record; going on at offset 7' consume.err
 	grep -q 't/1 cannot be read at offset 1: the value is empty.*--on-gap earliest' serve.err
 	mock produce t 1 d
-	[ "$(logbroker consume -b "$address" --on-gap latest --checkpoint position t 2>consume.err)" = d ]
+	[ "$(logbroker consume -b "$address" --on-gap latest --allow-pipe --checkpoint position t 2>consume.err)" = d ]
 	[ ! -s consume.err ]
 	stop_serve
 }

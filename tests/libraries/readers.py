@@ -123,7 +123,8 @@ class Tool(Reader):
     def run(self, share: range | None, to_end: bool) -> None:
         selection = ["-p", ",".join(map(str, share))] if share else []
         command = [*TOOL, "consume", "--to", "end" if to_end else "never", "--checkpoint", self.path, "-o", "jsonl", *selection]
-        with subprocess.Popen([*command, "events"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as self.process:
+        with subprocess.Popen([*command, "--allow-pipe", "events"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                              text=True) as self.process:
             self.note((each["partition"], each["offset"], each["payload"]) for each in map(json.loads, self.process.stdout))
             errors = self.process.stderr.read()
         if self.process.returncode != 0:

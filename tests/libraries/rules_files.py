@@ -198,7 +198,7 @@ def an_error_says_what_the_file_is(scene: Scene) -> None:
     prepare(scene)
     path = FILE.resolve()
     for source in "events", "events/0":
-        scene.broker.tool("consume", "--checkpoint", str(FILE), source)
+        scene.broker.tool("consume", "--allow-pipe", "--checkpoint", str(FILE), source)
         expect_error(f"{path} is a checkpoint of the logbroker tool, not a follower's position; give the follower its own file")
         FILE.unlink()
     for content in b"", b"two words\n", b"\0" * 20, b"\xff\n":

@@ -116,7 +116,8 @@ no_acknowledged_record_is_lost() {
 	done
 	cut -f 2 acknowledged | cmp - sent
 	logbroker consume events/0 | cmp - sent
-	logbroker consume --checkpoint position events/0 | cat consumed - | cmp - sent
+	logbroker consume --checkpoint position events/0 >>consumed
+	cmp consumed sent
 	await_lines followed "$(wc -l <sent)"
 	kill "$follower"
 	cmp followed sent

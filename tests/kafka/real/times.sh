@@ -47,7 +47,7 @@ times_agree_after_the_move() {
 		logbroker consume --since "$when" "$topic" | grep -x "$record" >/dev/null
 	done <printed
 	expect_lag job $((3600 - 7)) $((3600 + 120 + SECONDS - started))
-	logbroker consume --checkpoint job "$topic" | cmp - <(seq 151 300)
+	logbroker consume --checkpoint job --allow-pipe "$topic" | cmp - <(seq 151 300)
 	expect_lag job 0 0
 	stop_process "$serve"
 }

@@ -1,0 +1,58 @@
+/* See line.h. */
+#include "client/tool/delivery/line.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+bool
+line_is_plain(const char *line)
+{
+	const char *first = line + strspn(line, " ");
+	bool assigns = memchr(first, '=', strcspn(first, " ")) != NULL;
+
+	return !assigns && line[strspn(line, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789 +,-./:=@_")] == '\0';
+}
+
+char **
+line_split(const char *line)
+{
+	size_t bytes = strlen(line) + 1, slots = bytes / 2 + 1, n = 0;
+	char **words = malloc(slots * sizeof(*words) + bytes), *rest;
+
+	if (words == NULL)
+		return NULL;
+	words[0] = strtok_r(memcpy(words + slots, line, bytes), " ", &rest);
+	while (words[n] != NULL)
+		words[++n] = strtok_r(NULL, " ", &rest);
+	return words;
+}
+
+const char *
+line_choose_shell(const char *line)
+{
+	const char *first = line + strspn(line, " \t\n"), *option = strstr(first, "pipefail");
+	bool is_set = strncmp(first, "set", 3) == 0 && strspn(first + 3, " \t") > 0;
+
+	return is_set && option != NULL && option < first + strcspn(first, ";&\n") ? "bash" : "/bin/sh";
+}
+
+bool
+line_hides_failure(const char *line)
+{
+	char quote = 0;
+
+	for (const char *at = line; *at != '\0'; at++) {
+		bool escapes = *at == '\\' && quote != '\'' && at[1] != '\0';
+		bool is_other_operator = quote == 0 && (*at == '|' || *at == '>') && at[1] == '|';
+
+		if (escapes || is_other_operator)
+			at++;
+		else if (*at == quote)
+			quote = 0;
+		else if (quote == 0 && (*at == '\'' || *at == '"'))
+			quote = *at;
+		else if (quote == 0 && *at == '|')
+			return strstr(line, "pipefail") == NULL;
+	}
+	return false;
+}

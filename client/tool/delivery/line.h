@@ -1,0 +1,17 @@
+/* Reads the text of a command: what must run it, and whether it can hide a failure. Runs nothing. */
+#ifndef CLIENT_LINE_H
+#define CLIENT_LINE_H
+
+/* A shell takes as long to start as a small program, so a line of plain words runs without one, as in make. */
+bool line_is_plain(const char *line);
+
+/* Returns the words of a plain line, in one block that the caller frees; or NULL without memory. */
+char **line_split(const char *line);
+
+/* Returns "bash" if the line begins with a `set` that names pipefail, which dash lacks. Otherwise returns "/bin/sh". */
+const char *line_choose_shell(const char *line);
+
+/* Returns true if the line has a | outside quotes, and does not mention pipefail. */
+bool line_hides_failure(const char *line);
+
+#endif

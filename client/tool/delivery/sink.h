@@ -1,0 +1,44 @@
+/*
+ * Where a consumer's records go, and when they count as read:
+ *
+ *   a file or terminal   when they are written; a save flushes the file first
+ *   a pipe or socket     when they are written; it carries no status, so a checkpoint needs --allow-pipe
+ *   --exec               when the record's command has succeeded
+ *   --exec-batch         when the batch's command has succeeded
+ *   --exec-all           when the one command has succeeded, after the whole run
+ *
+ * Knows no subscription.
+ */
+#ifndef CLIENT_SINK_H
+#define CLIENT_SINK_H
+
+#include "client/tool/delivery/runner.h"
+
+struct sink {
+	const struct sink_type *type;
+	struct output standard;		/* standard output, which a command inherits */
+	struct output input;		/* of the command: a buffer, or the file of --exec-all */
+	struct printer printer;		/* writes to one of those two */
+	struct progress progress;
+	struct runner runner;
+	int result;			/* enum tool_exit of a failure that was reported */
+};
+
+/* Call it before any thread starts. A refusal creates no file. Returns an enum tool_exit; call sink_close in any case. */
+int sink_open(struct sink *sink, const struct options *options, const char *topic, struct timestamps *timestamps);
+void sink_close(struct sink *sink);
+
+/* The size of a FETCH, and whether the library may raise it for a backlog. */
+int32_t sink_choose_fetch_bytes(const struct sink *sink);
+bool sink_grows_fetches(const struct sink *sink);
+
+/* Returns false if it stops early: after a signal, after a failure that sets `result`, or if the output has closed or failed. */
+bool sink_deliver(struct sink *sink, const struct lb_batch *batch);
+
+/* Call it after the last batch. Writes what is left, and saves. Returns 0, or -1 after an error message. */
+int sink_flush(struct sink *sink);
+
+/* Takes the result of the run, and returns the final one. The command of --exec-all runs here, after a complete run. */
+int sink_finish(struct sink *sink, const char *topic, int result);
+
+#endif

@@ -1,0 +1,295 @@
+#!/bin/bash
+# A checkpoint moves only after a flush of the output file, or after a command that has succeeded undisturbed.
+# The checks of a refusal run what its message advises. test_checkpoint_files.c has the flushes, and test_read_waiting.c an outage.
+#
+# shellcheck disable=SC2317,SC2016 # check calls the functions; "$" in single quotes is for the commands
+set -u
+# No check needs a disk.
+[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+# shellcheck source=tests/kit/shell.sh
+. "$(dirname "$0")/../kit/shell.sh"
+
+topics='t = 1'
+
+# start_with COUNT [FORMAT]: the records are numbers from 1 on, and also in the file "sent".
+start_with() {
+	start_broker
+	seq -f "${2:-%g}" "$1" | tee sent | logbroker produce t
+}
+
+job() {
+	logbroker consume --checkpoint pos "$@" 2>job.err
+}
+
+positions_are() {
+	[ "$(sed -n 's/^partition [0-9]* //p' pos | xargs)" = "$1" ]
+}
+
+said() {
+	grep -q -e "$1" job.err
+}
+
+# quote PATTERN: prints that part of the messages.
+quote() {
+	grep -o -e "$1" job.err
+}
+
+# with_1k_of_space COMMAND...
+with_1k_of_space() (
+	trap '' XFSZ
+	ulimit -f 1
+	"$@"
+)
+
+# ---- pipes and files ----
+
+a_pipe_or_socket_is_refused_before_any_file_is_made() {
+	start_with 3
+	has_status 2 job t | cmp - /dev/null
+	said 'standard output is a pipe or socket'
+	has_status 2 job t >"/dev/tcp/${address/://}"
+	said 'standard output is a pipe or socket'
+	has_status 1 compgen -G 'pos*'
+	stop_broker
+}
+
+each_advised_replacement_of_a_pipe_works() {
+	local all batch file allow advice
+	start_with 3
+	has_status 2 job t | cat
+	all=$(quote "--exec-all 'PROGRAM'") file=$(quote '>>FILE') allow=$(quote '--allow-pipe')
+	has_status 2 job --to never t | cat
+	batch=$(quote "--exec-batch 'PROGRAM'")
+	eval "has_status 10 job t ${all/PROGRAM/gzip >/dev/full}"
+	for advice in "${all/PROGRAM/cat >FILE}" "${batch/PROGRAM/cat >FILE}" "$file" "$allow | cat >FILE"; do
+		eval "job t $advice"
+		cmp FILE sent
+		positions_are 3
+		rm pos FILE
+	done
+	stop_broker
+}
+
+# a_torn_record_is_ended_before_the_next_run_repeats_it FRAMING DELIMITER
+a_torn_record_is_ended_before_the_next_run_repeats_it() {
+	start_with 20 %099g
+	has_status 1 with_1k_of_space job --framing "$1" t >>out
+	positions_are 0
+	job --framing "$1" -n 5 t >>out
+	job --framing "$1" t >>out
+	{ head -c 1024 sent && echo && cat sent; } | tr '\n' "$2" | cmp - out
+	stop_broker
+}
+
+# ---- commands ----
+
+a_command_ends_at_its_first_failure() {
+	start_with 3
+	for option in --exec --exec-batch --exec-all; do
+		has_status 10 job $option 'false; cat' t
+	done
+	positions_are 0
+	stop_broker
+}
+
+a_pipeline_needs_pipefail() {
+	local line filter
+	start_with 3
+	logbroker consume --exec 'cat | cat' t | cmp - sent
+	for option in --exec --exec-batch --exec-all; do
+		has_status 2 job $option 'false | cat' t
+		line=$(quote "$option 'set -o pipefail; A | B'")
+	done
+	has_status 1 compgen -G 'pos*'
+	filter=$(quote '{ grep PATTERN.*}')
+	line=${line/B/cat}
+	eval "has_status 10 job t ${line/A/false}"
+	has_status 10 job --exec 'set -o pipefail; false | cat; true' t
+	has_status 10 job --exec "bash -eo pipefail -c 'false | cat'" t
+	positions_are 0
+	eval "job t ${line/A/${filter/PATTERN/none}}"
+	positions_are 3
+	stop_broker
+}
+
+# a_partly_read_input_is_a_failure OPTION
+a_partly_read_input_is_a_failure() {
+	local advice
+	start_with 3
+	has_status 10 job "$1" 'head -n 1' t >out
+	positions_are 0
+	has_status 1 said seek
+	said 'use --exec;'
+	advice=$(quote "'COMMAND && .*'")
+	eval "job t $1 ${advice/COMMAND/head -n 1}" >out
+	positions_are 3
+	stop_broker
+}
+
+# The command's trap hides the signal. setsid keeps "kill 0" within the job.
+a_record_repeats_only_if_its_command_got_the_signal_too() {
+	local follow=(setsid -w logbroker follow --since @0 --checkpoint pos t --exec)
+	start_with 3
+	has_status 7 "${follow[@]}" 'trap "exit 0" TERM; read n; [ $n != 2 ] || kill 0; echo $n' >out 2>job.err
+	said 'got the signal too'
+	positions_are 1
+	"${follow[@]}" 'trap "exit 0" TERM; kill $PPID; cat' >>out 2>job.err
+	positions_are 2
+	seq 2 | cmp - out
+	stop_broker
+}
+
+# count_saves OPTION...: each command notes the saved position, and causes the next record.
+count_saves() {
+	logbroker follow --since @0 --checkpoint pos -n 20 --exec-batch 'grep ^partition pos >>seen; echo a' "$@" t 2>job.err |
+	    logbroker produce --linger 0 t
+	positions_are 20
+	uniq seen | wc -l >saves
+}
+
+a_follower_of_small_batches_saves_once_a_second() {
+	local began=$SECONDS
+	start_with 1
+	count_saves
+	[ "$(<saves)" -le $((SECONDS - began + 2)) ]
+	stop_broker
+}
+
+a_follower_that_lingers_saves_each_batch() {
+	start_with 1
+	count_saves --linger 1ms
+	[ "$(<saves)" -eq 20 ]
+	stop_broker
+}
+
+# The command fails as soon as it has seen both partitions. One fetch of 1 MiB would hold all records of a partition.
+a_slow_command_takes_turns_between_partitions() {
+	topics='t = 2' start_broker
+	seq -f %0100g 10000 | logbroker produce t
+	has_status 10 job --exec 'echo >>$LOGBROKER_PARTITION; [ ! -e 0 ] || [ ! -e 1 ]' t
+	[ "$(cat 0 1 | wc -l)" -lt 4000 ]
+	stop_broker
+}
+
+# ---- --exec-all ----
+
+one_command_gets_all_partitions_from_a_file_without_a_name() {
+	topics='t = 2' start_with 1000 %0300g
+	mkdir spool
+	LOGBROKER_OFFSET=inherited TMPDIR=$PWD/spool job --max-bytes 20K t --exec-all \
+	    'env >>variables; readlink /proc/self/fd/0 >input; ls -A spool >left; cp pos during; sort >out'
+	cmp out sent
+	positions_are '500 500'
+	[ "$(grep -c '^partition . 0$' during)" -eq 2 ]
+	[ "$(grep -E '^LOGBROKER_(TOPIC|PARTITION|.*OFFSET|RECORDS)=' variables | sort | xargs)" = \
+	    'LOGBROKER_RECORDS=1000 LOGBROKER_TOPIC=t' ]
+	grep -qF "$PWD/spool/" input
+	[ ! -s left ]
+	stop_broker
+}
+
+the_example_of_the_help_gets_an_empty_input_after_an_empty_run() {
+	start_with 3
+	printf '#!/bin/sh\necho $LOGBROKER_RECORDS; cat' >report
+	chmod +x report
+	logbroker consume -h | sed -n 's,/srv/job/\(.* --exec-all .*\) events,\1 t,p' >example
+	[ "$({ sh example && sh example; } 2>job.err | xargs)" = '3 1 2 3 0' ]
+	[ "$(job -o json --exec-all cat t)" = '[]' ]
+	stop_broker
+}
+
+a_failed_first_run_keeps_its_start_and_nothing_more() {
+	start_with 5
+	has_status 10 logbroker tail -n 2 --checkpoint pos --exec-all 'cat; false' t >out 2>job.err
+	has_status 1 said seek
+	positions_are 3
+	echo 6 | logbroker produce t
+	[ "$(logbroker tail -n 2 --checkpoint pos --exec-all xargs t 2>job.err)" = '4 5 6' ]
+	stop_broker
+}
+
+# starts_no_command STATUS COMMAND...
+starts_no_command() {
+	has_status "$@" --exec-all 'touch started' t
+	said 'was not started'
+	[ ! -e started ]
+	positions_are 0
+}
+
+a_signal_starts_no_command() {
+	start_with 3
+	(await grep -qs 'waiting for more records' job.err && kill "$(<pid)") &
+	starts_no_command 7 sh -c 'echo $$ >pid; exec "$@" 2>job.err' sh logbroker consume --checkpoint pos --to 5
+	stop_broker
+}
+
+a_full_disk_starts_no_command() {
+	start_with 1000 %099g
+	starts_no_command 1 with_1k_of_space job
+	said TMPDIR
+	TMPDIR=missing has_status 1 job --exec-all true t
+	said 'cannot create .* in missing (TMPDIR'
+	stop_broker
+}
+
+a_gap_starts_no_command_and_gets_no_advice_to_seek() {
+	start_broker
+	job t >out
+	echo 1 | logbroker produce t
+	logbroker trim --all --apply t/0 >out
+	seq 2 3 | logbroker produce t
+	starts_no_command 8 job
+	has_status 1 said seek
+	[ "$(eval "job $(quote '--on-gap earliest') --exec-all xargs t")" = '2 3' ]
+	positions_are 3
+	stop_broker
+}
+
+the_advice_at_a_damaged_record_skips_only_that_record() {
+	topics=$'t = 1\n[log]\nsegment_bytes = 1KiB'
+	start_broker
+	seq -f %092g 15 | tee sent | logbroker produce --batch-records 5 t
+	stop_broker
+	printf x | dd of="data/t-0/$(printf %020d 0).log" bs=1 seek=350 conv=notrunc status=none
+	start_broker
+	starts_no_command 6 job
+	has_status 1 said seek
+	eval "job --exec-all cat $(quote 't/0 with --to .*' | sed 's/ with//')" >out
+	has_status 6 job --exec-all cat t >>out
+	eval "$(quote 'logbroker seek [^;]*') --apply" >moved 2>&1
+	job --exec-all cat t >>out
+	sed 4d sent | cmp - out
+	stop_broker
+}
+
+a_follower_needs_an_end() {
+	start_with 3
+	has_status 2 logbroker follow --checkpoint pos --exec-all cat t 2>job.err
+	said 'use consume, or --exec-batch'
+	has_status 1 compgen -G 'pos*'
+	logbroker follow --from earliest -n 3 --exec-all cat t | cmp - sent
+	stop_broker
+}
+
+echo "Running suite(s): sinks"
+check a_pipe_or_socket_is_refused_before_any_file_is_made
+check each_advised_replacement_of_a_pipe_works
+check a_torn_record_is_ended_before_the_next_run_repeats_it lines '\n'
+check a_torn_record_is_ended_before_the_next_run_repeats_it nul '\0'
+check a_command_ends_at_its_first_failure
+check a_pipeline_needs_pipefail
+check a_partly_read_input_is_a_failure --exec-batch
+check a_partly_read_input_is_a_failure --exec-all
+check a_record_repeats_only_if_its_command_got_the_signal_too
+check a_follower_of_small_batches_saves_once_a_second
+check a_follower_that_lingers_saves_each_batch
+check a_slow_command_takes_turns_between_partitions
+check one_command_gets_all_partitions_from_a_file_without_a_name
+check the_example_of_the_help_gets_an_empty_input_after_an_empty_run
+check a_failed_first_run_keeps_its_start_and_nothing_more
+check a_signal_starts_no_command
+check a_full_disk_starts_no_command
+check a_gap_starts_no_command_and_gets_no_advice_to_seek
+check the_advice_at_a_damaged_record_skips_only_that_record
+check a_follower_needs_an_end
+finish
