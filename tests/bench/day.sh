@@ -153,11 +153,11 @@ add_reader() {
 
 add_tool_and_examples() {
 	print_recipe logbroker-operations.7 'exec logbroker follow' >forwarder.sh
-	print_recipe logbroker.1 'dd of=/var/log/' >log_file.sh
+	print_recipe logbroker.1 conv=fsync >log_file.sh
 	ln -s "$build/client/examples/follow" follow
 	add_reader 'follow --checkpoint' '' logbroker follow --checkpoint position t
 	add_reader 'follow --exec cat' 250 logbroker follow --checkpoint position --exec cat t
-	add_reader 'follow --exec-batch cat' '' logbroker follow --checkpoint position --exec-batch cat t
+	add_reader 'follow --exec-batch cat' 250 logbroker follow --checkpoint position --exec-batch cat t
 	add_reader 'the forwarder' 250 sh ../../forwarder.sh
 	add_reader "the log file's recipe" 250 sh ../../log_file.sh
 	add_reader follow.c 400 ../../follow "$LOGBROKER_ADDR" t .

@@ -416,7 +416,7 @@ fi
 [[ -x $build/loggateway && -x ${before_build:-$build}/loggateway ]] || http_rows=
 read -ra rows <<<"${BENCH_ROWS:-steady full forced1 forced8 forced64 subscription followers delivery replay sequence random start \
     backup clients crash times modes P1 P1b P3 P4c P6 P7 P8 P9 P10 P11 P12 P13 P15 $link_row $placement_rows \
-    pipe exec exec_batch $durable_rows $http_rows}"
+    file pipe exec exec_batch exec_all $durable_rows $http_rows}"
 check_settings "${rows[@]}"
 make_scratch
 run_rows "${rows[@]}"
