@@ -14,7 +14,7 @@ const char *signature_wide_encoding(const void *start, size_t size);
 /* Returns the command that decompresses the data ("zcat"), or NULL if it is not compressed. */
 const char *signature_decompressor(const void *start, size_t size);
 
-/* Recognizes PNG, JPEG, GIF, PDF and ELF. */
-bool signature_is_binary_file(const void *start, size_t size);
+/* Returns the name of a binary format ("Parquet"), or NULL. */
+const char *signature_binary_format(const void *start, size_t size);
 
 #endif

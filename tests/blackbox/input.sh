@@ -73,6 +73,16 @@ input_that_is_not_lines_needs_the_option() {
 	stop_broker
 }
 
+a_binary_file_is_refused_and_the_advice_keeps_it_whole() {
+	start_broker
+	printf 'ORC\n\x07\x12\x05\x08\xe8\x07P\0\n\x16' >in
+	has_status 2 logbroker produce t in 2>produce.err
+	grep -q '^logbroker: in: .* ORC .*--framing none' produce.err
+	logbroker produce --framing none t in
+	logbroker consume --framing none t | cmp - in
+	stop_broker
+}
+
 # list_partitions TOPIC: prints the payloads of each of four partitions, such as "a,b||c|".
 list_partitions() {
 	local partition
@@ -223,6 +233,7 @@ check input_that_is_not_lines_needs_the_option '\xfe\xff\0a\0\n' iconv
 check input_that_is_not_lines_needs_the_option '[\n  [\n    1\n  ]\n]\n' 'JSON array'
 check input_that_is_not_lines_needs_the_option '\xef\xbb\xbf[ {\r\n  "a" : 1\r\n} ]\r\n' 'JSON array'
 check input_that_is_not_lines_needs_the_option '{\n "order": 7\n}\n' 'JSON object.*jq -c.*--framing none'
+check a_binary_file_is_refused_and_the_advice_keeps_it_whole
 check an_export_keeps_its_partitions
 check the_members_choose '||b:1,b:2|' '"key":"\u0063"'
 check the_members_choose '||b:1,b:2|' '"key":"c","partition":null,"other":{"partition":1}'

@@ -135,6 +135,12 @@ static const struct append_row {
 	{ "t/0", NULL, BYTES("%PDF-1.7\n%\xe2\xe3"), 415, "framing=none" },
 	{ "t/0", NULL, BYTES("\xff\xd8\xff\xe0"), 415, "framing=none" },
 	{ "t/0", NULL, BYTES("\177ELF\2\1\1\0"), 415, "framing=none" },
+	{ "t/0", NULL, BYTES("PAR1\x15\x04\n"), 415, "framing=none" },
+	{ "t/0", NULL, BYTES("Obj\x01\x04\x14" "avro\n"), 415, "framing=none" },
+	{ "t/0", NULL, BYTES("ORC\n\x07\x12\x05\x08\xe8\x07P\0"), 415, "framing=none" },
+	{ "t/0", TEXT, BYTES("\xff\xd8\xff\xe0\n"), 415, "framing=none" },
+	{ "t/0?framing=none", TEXT, BYTES("PAR1\x15\x04\nx"), 204, "PAR1\x15\x04\nx|" },
+	{ "t/0", NULL, BYTES("ORC\nPAR1\nObj\n"), 204, "ORC|PAR1|Obj|" },
 	/* Forms and charsets: */
 	{ "t/0", "Content-Type: text/plain; charset=US-ASCII\r\n", BYTES("a\n\xa5"), 204, "a|\xa5|" },
 	{ "t/0", "Content-Type: text/plain; charset=unknown-8bit\r\n", BYTES("\xa5"), 204, "\xa5|" },

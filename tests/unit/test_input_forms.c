@@ -99,6 +99,7 @@ START_TEST(json_is_read_in_any_layout_as_it_arrives)
 END_TEST
 
 #define COMPRESSED(command) "the input looks compressed (pipe it through " command ")"
+#define BINARY(name) "the input looks like " name " (store it as one record with --framing none)"
 #define ENCODED(name) "the input looks like " name " (pipe it through 'iconv -f " name " -t UTF-8')"
 
 static const struct {
@@ -114,13 +115,21 @@ static const struct {
 	{ FRAMING_JSONL, BYTES("\xff\xfe{\0\"\0"), ENCODED("UTF-16") },
 	{ FRAMING_JSONL, BYTES("[\0{\0\"\0"), ENCODED("UTF-16LE") },
 	{ FRAMING_LINES, BYTES("\xfe\xff\0a\0\n"), ENCODED("UTF-16") "|$" },
+	{ FRAMING_LINES, BYTES("PAR1\x15\x04\nx\n"), BINARY("Parquet") "|x|$" },
+	{ FRAMING_LINES, BYTES("Obj\x01\x04\x14" "avro\nx\n"), BINARY("Avro") "|x|$" },
+	{ FRAMING_LINES, BYTES("ORC\x13\0\0\nx\n"), BINARY("ORC") "|x|$" },
+	{ FRAMING_LINES, BYTES("\xff\xd8\xff\xe0\nx\n"), BINARY("JPEG") "|x|$" },
+	{ FRAMING_LINES, BYTES("PAR1 is a gene\n"), "PAR1 is a gene|$" },
+	{ FRAMING_LINES, BYTES("Object\n"), "Object|$" },
+	{ FRAMING_LINES, BYTES("ORC\nELF\n"), "ORC|ELF|$" },
+	{ FRAMING_NUL, BYTES("ORC\0ELF\0"), "ORC|ELF|$" },
 	{ FRAMING_NONE, BYTES("\x1f\x8b\x08"), "$\x1f\x8b\x08|" },
 	{ FRAMING_NUL, BYTES("a\0b\0c\0"), "a|b|c|$" },
 	{ FRAMING_LINES, BYTES("BZh is a word\n"), "BZh is a word|$" },
 	{ FRAMING_LINES, BYTES(BOM "a\r\n"), BOM "a\r|$" },
 };
 
-START_TEST(compression_and_wide_encodings_are_named_once)
+START_TEST(compression_wide_encodings_and_binary_files_are_named_once)
 {
 	for (int i = 0; i < ROWS(signatures); i++) {
 		size_t size = signatures[i].size;
@@ -137,6 +146,6 @@ main(void)
 	TCase *tests = unit_add_case(suite, "input_forms", UNIT_TIMEOUT_S);
 
 	tcase_add_test(tests, json_is_read_in_any_layout_as_it_arrives);
-	tcase_add_test(tests, compression_and_wide_encodings_are_named_once);
+	tcase_add_test(tests, compression_wide_encodings_and_binary_files_are_named_once);
 	return unit_run(suite);
 }
