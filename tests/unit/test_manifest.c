@@ -404,6 +404,29 @@ START_TEST(the_manifest_of_a_short_log_stays_within_one_block)
 }
 END_TEST
 
+/* The loop passes a compaction of the manifest. */
+START_TEST(the_last_removed_entry_dates_the_removal_at_each_start)
+{
+	logkit_open(&kit);
+	ck_assert_int_eq(partition_removed_ms(kit.p), 0);
+	for (int i = 0; i < 70; i++) {
+		struct manifest manifest;
+		int64_t last_ms;
+
+		ck_assert_int_eq(logkit_try_append(&kit, 9, 100), 0);
+		manifest = read_current();
+		last_ms = manifest.sealed[manifest.count - 1].last_append_ms;
+		manifest_free(&manifest);
+		ck_assert_int_gt(last_ms, 0);
+		ck_assert_int_eq(logkit_retire(&kit), 0);
+		ck_assert_int_eq(partition_removed_ms(kit.p), last_ms);
+		logkit_reopen(&kit);
+		ck_assert_int_eq(partition_removed_ms(kit.p), last_ms);
+		ck_assert_ptr_null(partition_retire_begin(kit.p));
+	}
+}
+END_TEST
+
 static const struct {
 	struct logkit_fault fault;
 	bool fails_partition;
@@ -597,6 +620,7 @@ main(void)
 	    sizeof(full_disks) / sizeof(full_disks[0]));
 	tcase_add_loop_test(tests, setting_the_manifest_aside_is_logged_once, 0, 2);
 	tcase_add_test(tests, the_manifest_of_a_short_log_stays_within_one_block);
+	tcase_add_test(tests, the_last_removed_entry_dates_the_removal_at_each_start);
 	tcase_add_loop_test(tests, a_failed_roll_keeps_its_segment_while_the_manifest_may_list_it, 0,
 	    sizeof(failed_appends) / sizeof(failed_appends[0]));
 	tcase_add_test(tests, a_roll_replaces_a_manifest_that_was_removed);

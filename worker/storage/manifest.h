@@ -11,7 +11,8 @@
  * Every version keeps the 44-byte header and its checksum, so that a reader can distinguish a later version or record format
  * from damage.
  *
- * Each entry is a sealed segment. The last entry names the active segment; without entries, the log start does.
+ * Each entry is a sealed segment. The last entry names the active segment; without entries, the log start does. The entry before
+ * the log start outlives its file, because it dates the removed records. Releases up to 2.0.0 drop it at times.
  *
  * A roll appends entries after the new segments and their names are durable, and flushes them before it ends. So the
  * directory can complete an append that a power cut tore. Retention overwrites the header, which lies in one sector, and

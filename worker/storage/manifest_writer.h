@@ -37,7 +37,7 @@ int manifest_writer_seal(struct manifest_writer *writer, int dir_fd, const struc
 /* Durably raises the log start, without a new disk block. Returns 0, or -1 with errno. */
 int manifest_writer_raise(struct manifest_writer *writer, int dir_fd, int64_t log_start);
 
-/* Drops the entries below `base`, whose files are durably unlinked. Rewrites the file when most of it is obsolete. */
+/* Drops the entries below `base` but the last; their files are durably unlinked. Rewrites the file when most of it is obsolete. */
 void manifest_writer_forget(struct manifest_writer *writer, int dir_fd, int64_t base);
 
 /* Replaces the file if it is not current. Returns true if it is current now. */

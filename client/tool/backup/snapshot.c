@@ -329,7 +329,7 @@ take_active(struct snapshot *s, const struct manifest *manifest)
 	return result;
 }
 
-/* Writes a manifest of the copied segments, which begin with entry `first`. */
+/* Writes a manifest of the copied segments, which begin with entry `first`. The entry before it dates the removed records. */
 static int
 write_manifest(struct snapshot *s, struct manifest manifest, size_t first)
 {
@@ -341,7 +341,7 @@ write_manifest(struct snapshot *s, struct manifest manifest, size_t first)
 	if (fd == -1)
 		return folder_fail(&s->to, "create", stored);
 	s->dir->start = manifest.log_start = manifest_base_at(&manifest, first);
-	result = manifest_write_whole(fd, &manifest, first);
+	result = manifest_write_whole(fd, &manifest, first > 0 ? first - 1 : 0);
 	if (close(fd) == -1 || result == -1 || open_source(&copy, &file) == -1)
 		return folder_fail(&s->to, "write", stored);
 	result = copy_read(&copy, file.bytes);
