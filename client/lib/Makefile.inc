@@ -7,7 +7,7 @@ liblogbroker_la_SOURCES = \
 	common/record.c common/record.h common/alarm.c common/alarm.h common/number.c common/number.h \
 	common/hostport.c common/hostport.h
 liblogbroker_la_CPPFLAGS = $(AM_CPPFLAGS) -include $(top_srcdir)/%D%/namespace.h
-liblogbroker_la_LDFLAGS = -pthread -no-undefined -version-info 5:0:5 \
+liblogbroker_la_LDFLAGS = -pthread -no-undefined -version-info 6:0:6 \
 	-Wl,--version-script=$(srcdir)/%D%/liblogbroker.map
 liblogbroker_la_DEPENDENCIES = %D%/liblogbroker.map
 liblogbroker_event_la_SOURCES = %D%/logbroker-event.h %D%/event.c

@@ -333,16 +333,26 @@ lb_decode_fetched(struct lb_fetched *fetched, const struct lb_answer *answer)
 }
 
 enum lb_code
-lb_decode_found(struct lb_found *found, const struct lb_answer *answer)
+lb_read_found(struct lb_found *found, int64_t *removed_ms, int16_t version, const struct lb_answer *answer)
 {
 	struct bytes_reader r = read_body(answer);
 	int64_t lower = bytes_take_i64(&r);
 	int64_t upper = bytes_take_i64(&r);
+	int64_t removed = version >= 2 ? bytes_take_i64(&r) : 0;
 
-	if (r.bad || r.left != 0 || lower < 0 || upper < lower)
+	if (r.bad || r.left != 0 || lower < 0 || upper < lower || removed < 0)
 		return LB_BAD_ANSWER;
 	*found = (struct lb_found){ lower, upper };
+	*removed_ms = removed;
 	return LB_OK;
+}
+
+enum lb_code
+lb_decode_found(struct lb_found *found, const struct lb_answer *answer)
+{
+	int64_t removed_ms;
+
+	return lb_read_found(found, &removed_ms, 1, answer);
 }
 
 enum lb_code

@@ -40,6 +40,8 @@ void lb_put_empty_metadata(uint8_t to[LB_EMPTY_METADATA_BYTES]);
  */
 enum lb_code lb_read_produced(struct lb_produced *produced, const struct lb_answer *answer, const void *frame);
 enum lb_code lb_read_fetched(struct lb_fetched *fetched, const struct lb_answer *answer, const void *frame);
+/* Reads the answer to a FIND of that version, or to a GAP. Version 1 sets *removed_ms to 0. */
+enum lb_code lb_read_found(struct lb_found *found, int64_t *removed_ms, int16_t version, const struct lb_answer *answer);
 /* *marks is the caller's (free(3)), also after a failure. May return LB_NO_MEMORY. */
 enum lb_code lb_read_times(struct lb_times *times, struct lb_time_mark **marks, const struct lb_answer *answer, const void *frame);
 /* In the frame's version. */

@@ -27,6 +27,7 @@ struct start {
 	bool has_read_all;		/* the checkpoint lacks only partitions that were added since its last run */
 	int32_t first_count;		/* of the topic's partitions at a new checkpoint's first run; otherwise 0 */
 	int32_t loaded;			/* calls of start_load */
+	int32_t unkept;			/* those less the calls of start_keep; with --since, only a failed start leaves any */
 	struct fingerprint_request *requests;	/* the starts that still lack their fingerprints */
 	size_t request_count, request_capacity;
 };

@@ -103,7 +103,7 @@ a_first_start_begins_at_the_log_start() {
 	add_partition_with_a_loss
 	prints new consume --checkpoint share -p 0,1
 	prints new follow --checkpoint pos -n 1
-	prints new consume --checkpoint timed --since 1h
+	prints new consume --checkpoint timed --since 1h --on-gap earliest
 	stop_broker
 }
 

@@ -301,6 +301,33 @@ START_TEST(a_connection_asks_for_gaps)
 }
 END_TEST
 
+/* Each row is a policy for gaps, and the number of records that it gets. */
+static const struct {
+	enum lb_gap on_gap;
+	enum lb_code code;
+	int records;
+} lost_starts[] = { { LB_GAP_FAIL, LB_GAP, 0 }, { LB_GAP_EARLIEST, LB_ENDED, 3 }, { LB_GAP_LATEST, LB_ENDED, 3 } };
+
+START_TEST(a_lost_start_fails_only_a_subscription_that_fails_at_gaps)
+{
+	start_broker();
+	admin_run(&broker, "logbroker trim --all --apply t/1");
+	for (size_t i = 0; i < sizeof(lost_starts) / sizeof(*lost_starts); i++) {
+		struct subscribing by;
+
+		subscribing_init(&by, true);
+		by.options.on_gap = lost_starts[i].on_gap;
+		by.options.stop = LB_STOP_AT_WATERMARK;
+		subscribing_open(&by, address, "t");
+		ck_assert_int_eq(lb_subscription_set_times(by.subscription, 1, -1, NULL), LB_OK);
+		ck_assert_int_eq(subscribing_until_stop(&by), lost_starts[i].code);
+		ck_assert_int_eq(by.records, lost_starts[i].records);
+		subscribing_close(&by);
+	}
+	session_end();
+}
+END_TEST
+
 START_TEST(a_broker_without_find_fails_at_the_start)
 {
 	static struct fake fake;
@@ -327,6 +354,7 @@ main(void)
 	tcase_add_test(tests, a_replacement_under_load_loses_no_mark);
 	tcase_add_test(tests, a_connection_finds_offsets);
 	tcase_add_test(tests, a_connection_asks_for_gaps);
+	tcase_add_test(tests, a_lost_start_fails_only_a_subscription_that_fails_at_gaps);
 	tcase_add_test(tests, a_broker_without_find_fails_at_the_start);
 	return broker_main(suite);
 }

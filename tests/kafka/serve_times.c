@@ -252,6 +252,24 @@ START_TEST(a_period_ends_after_the_first_timestamp_that_may_be_late)
 }
 END_TEST
 
+START_TEST(find_2_is_refused_and_the_connection_goes_on)
+{
+	struct wire_bytes request = { 0 };
+	size_t start = wire_begin(&request, FIND, 2, 1);
+	int fd;
+
+	serve_configure("", "");
+	fd = serve_start(NULL);
+	wire_put_name(&request, "t");
+	wire_put_i32(&request, 0);
+	wire_put_i64(&request, 1);
+	wire_end(&request, start);
+	ck_assert_int_eq(wire_ask(fd, &request, NULL), WIRE_UNSUPPORTED_VERSION);
+	wire_bytes_free(&request);
+	expect_found(fd, 1, 0, 0);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -270,5 +288,6 @@ main(void)
 	tcase_add_test(tests, times_need_allow_read);
 	tcase_add_loop_test(tests, a_search_that_meets_deleted_records_begins_at_the_log_start, 0, 3);
 	tcase_add_test(tests, a_period_ends_after_the_first_timestamp_that_may_be_late);
+	tcase_add_test(tests, find_2_is_refused_and_the_connection_goes_on);
 	return unit_run(suite);
 }

@@ -43,6 +43,7 @@ struct operation {
 		lb_produced_cb *produced;
 		lb_fetched_cb *fetched;
 		lb_found_cb *found;
+		lb_start_cb *start;
 		lb_times_cb *times;
 		lb_metadata_cb *metadata;
 	} user;

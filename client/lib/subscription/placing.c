@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include "client/lib/error.h"
 #include "client/lib/subscription/subscription.h"
@@ -14,6 +15,7 @@ enum { METADATA_TOPIC_BYTES = 320, METADATA_PARTITION_BYTES = 48 };	/* upper bou
 /* The readers share METADATA. The pause between two requests grows with their number, and so with the size of an answer. */
 enum { READERS_PER_PAUSE = 16, PAUSE_NS = 4 * CLOCK_NS_PER_MS, PAUSES_MAX = 500 };
 enum { AWAIT_ENDS_MS = 1000 };
+enum { HOLD_NS = 250 * CLOCK_NS_PER_MS };	/* see hold_starts */
 
 static bool
 grow_readers(struct lb_subscription *subscription)
@@ -138,7 +140,7 @@ check_ends(struct lb_cursor *cursor, const struct lb_topic_metadata *topic)
 
 /*
  * An added partition begins at offset 0, so that its removed records are a gap. They are no loss if the start time also leaves out
- * a record that still exists.
+ * a record that still exists. A checked start is fixed, so that a later removal is a gap too.
  */
 static void
 place_reader(const struct lb_subscription *subscription, struct lb_reader *reader, const struct lb_partition_metadata *log,
@@ -146,40 +148,118 @@ place_reader(const struct lb_subscription *subscription, struct lb_reader *reade
 {
 	bool starts_later = reader->cursor.since_ms >= 0 && reader->cursor.since_offset > log->log_start_offset;
 
-	if (kept_offset < 0)
-		kept_offset = reader->is_added && !starts_later ? 0 : -1;
+	if (kept_offset < 0 && reader->is_added && !starts_later)
+		kept_offset = 0;
+	else if (kept_offset < 0)
+		kept_offset = subscription->setting.checks_start ? reader->cursor.since_offset : -1;
 	lb_cursor_place(&reader->cursor, log, subscription->options.start, kept_offset, clock_now_ns());
 }
 
-/* The readers that have no place yet get one. */
+/* ---- a period that has lost its start ---- */
+
+/* An added partition has its own rule; see place_reader. */
+static bool
+has_lost_start(const struct lb_reader *reader)
+{
+	return !reader->is_added && reader->cursor.removed_ms > 0 && reader->cursor.removed_ms >= reader->cursor.since_ms;
+}
+
+/* The reader has its place at the log start, from which a seek can make it go on. */
+static void
+fail_lost_start(const struct lb_subscription *subscription, struct lb_cursor *cursor)
+{
+	char covered[32] = "unknown";
+	struct lb_error error;
+	struct tm calendar;
+	int64_t removed_ms = 0;
+
+	for (size_t i = 0; i < subscription->reader_count; i++)
+		removed_ms = MAX(removed_ms, subscription->readers[i]->cursor.removed_ms);
+	if (gmtime_r(&(time_t){ (time_t)(removed_ms / 1000 + 1) }, &calendar) != NULL)
+		strftime(covered, sizeof(covered), "%Y-%m-%dT%H:%M:%SZ", &calendar);
+	lb_error_set(&error, LB_GAP, cursor->topic, cursor->partition, cursor->next_offset,
+	    "%s/%d: the period's first records are gone; the earliest complete period starts at %s", cursor->topic,
+	    (int)cursor->partition, covered);
+	lb_cursor_fail(cursor, &error);
+}
+
+/*
+ * Returns true if no reader may start yet. A lost start must fail before any partition delivers or saves, and its error needs the
+ * answers of all. A partition in trouble delays no other. The last answer leads here again, so the others ask only seldom.
+ */
+static bool
+hold_starts(const struct lb_subscription *subscription)
+{
+	bool holds = false;
+
+	for (size_t i = 0; i < subscription->reader_count && subscription->setting.checks_start && !holds; i++) {
+		const struct lb_reader *reader = subscription->readers[i];
+		bool finds = lb_cursor_wants(&reader->cursor) == LB_ASK_FIND && reader->cursor.since_offset < 0;
+		bool is_healthy = !reader->cursor.closed && lb_reader_trouble(reader) == NULL;
+
+		holds = reader->cursor.state == LB_CURSOR_FAILED || (finds && is_healthy && !reader->is_added);
+	}
+	for (size_t i = 0; i < subscription->reader_count && holds; i++) {
+		struct lb_cursor *cursor = &subscription->readers[i]->cursor;
+
+		if (cursor->state == LB_CURSOR_UNPLACED && lb_cursor_wants(cursor) == LB_ASK_METADATA)
+			cursor->not_before_ns = MAX(cursor->not_before_ns, clock_now_ns() + HOLD_NS);
+	}
+	return holds;
+}
+
+/* ---- placing ---- */
+
+/* Gives a reader its place, if it can have one. Returns false if the subscription is gone, or the period has lost its start. */
+static bool
+try_reader(struct lb_subscription *subscription, struct lb_reader *reader, const struct lb_metadata *metadata,
+    const struct lb_topic_metadata *topic)
+{
+	int64_t kept_offset;
+
+	if (reader->cursor.state != LB_CURSOR_UNPLACED || !check_ends(&reader->cursor, topic) ||
+	    lb_cursor_wants(&reader->cursor) == LB_ASK_FIND)
+		return true;
+	reader->cursor.record_format = topic->record_format;
+	reader->cursor.fetch_version = metadata->version > 1 ? 2 : 1;
+	kept_offset = load(subscription, reader);
+	if (lb_source_gone(&subscription->source))
+		return false;
+	/* Another process may have moved the checkpoint since that METADATA. The reader then asks again. */
+	if (subscription->has_early_ends && kept_offset > topic->partitions[reader->cursor.partition].high_watermark)
+		return true;
+	place_reader(subscription, reader, &topic->partitions[reader->cursor.partition], kept_offset);
+	if (kept_offset == -1 && has_lost_start(reader)) {
+		fail_lost_start(subscription, &reader->cursor);
+		return false;
+	}
+	if (kept_offset < -1)
+		fail_loading(reader);
+	else if (kept_offset < 0)
+		save_start(subscription, reader);
+	return !lb_source_gone(&subscription->source);
+}
+
+/* The readers that have no place yet get one. Those that may fail at a lost start go first. */
 static void
 place(struct lb_subscription *subscription, const struct lb_metadata *metadata, const struct lb_topic_metadata *topic)
 {
-	for (size_t i = 0; i < subscription->reader_count; i++) {
-		struct lb_reader *reader = subscription->readers[i];
-		int64_t kept_offset;
+	struct lb_reader **readers = subscription->readers;
 
-		if (reader->cursor.state == LB_CURSOR_UNPLACED)
-			lb_reader_set_queued(reader, LB_QUEUE_DUE, true);
-		if (reader->cursor.state != LB_CURSOR_UNPLACED || !check_ends(&reader->cursor, topic) ||
-		    lb_cursor_wants(&reader->cursor) == LB_ASK_FIND)
-			continue;
-		reader->cursor.record_format = topic->record_format;
-		reader->cursor.fetch_version = metadata->version > 1 ? 2 : 1;
-		kept_offset = load(subscription, reader);
-		if (lb_source_gone(&subscription->source))
-			return;
-		/* Another process may have moved the checkpoint since that METADATA. The reader then asks again. */
-		if (subscription->has_early_ends && kept_offset > topic->partitions[reader->cursor.partition].high_watermark)
-			continue;
-		place_reader(subscription, reader, &topic->partitions[reader->cursor.partition], kept_offset);
-		if (kept_offset < -1)
-			fail_loading(reader);
-		else if (kept_offset < 0)
-			save_start(subscription, reader);
-		if (lb_source_gone(&subscription->source))
-			return;
+	for (size_t i = 0; i < subscription->reader_count; i++) {
+		if (readers[i]->cursor.state == LB_CURSOR_UNPLACED) {
+			lb_reader_set_queued(readers[i], LB_QUEUE_DUE, true);
+			check_ends(&readers[i]->cursor, topic);
+		}
 	}
+	if (hold_starts(subscription))
+		return;
+	for (size_t i = 0; i < subscription->reader_count; i++)
+		if (has_lost_start(readers[i]) && !try_reader(subscription, readers[i], metadata, topic))
+			return;
+	for (size_t i = 0; i < subscription->reader_count; i++)
+		if (!has_lost_start(readers[i]) && !try_reader(subscription, readers[i], metadata, topic))
+			return;
 }
 
 /* Are those that were asked for there? Seen to ahead of all else: readers without a place would ask for theirs. */

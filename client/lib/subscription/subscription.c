@@ -371,6 +371,9 @@ lb_subscription_set_times(struct lb_subscription *subscription, int64_t since_ms
 	if (since_ms < -1 || until_ms < -1 || (until_ms >= 0 && until_ms < since_ms))
 		return lb_error_set(error, LB_INVALID_ARGUMENT, subscription->setting.topic, -1, -1,
 		    "%s: the times must be at least -1, and until_ms not before since_ms", __func__);
+	/* A start at the present time has lost nothing, even if the broker's clock is ahead. */
+	subscription->setting.checks_start = subscription->options.on_gap == LB_GAP_FAIL && since_ms > 0 &&
+	    since_ms < clock_wall_ms() - LB_CLOCK_SKEW_MS;
 	/* Later readers copy them from the first. */
 	subscription->readers[0]->cursor.since_ms = since_ms;
 	subscription->readers[0]->cursor.until_ms = until_ms;
