@@ -1,5 +1,6 @@
 #!/bin/bash
 # Two periods that meet at a whole second have each record once, for the tool, the gateway and a library.
+# A period that has lost its start fails.
 #
 # shellcheck disable=SC2317 # check and await call the functions
 set -u
@@ -166,6 +167,83 @@ the_gateway_waits_for_a_second_that_is_about_to_begin() {
 	stop_broker
 }
 
+# Partition 0 keeps "old". Partitions 1 and 2 lose a record each, in different seconds. Sets $covered to a later second.
+lose_starts() {
+	local partition
+	echo old | logbroker produce t/0
+	for partition in 1 2; do
+		echo gone | logbroker produce t/$partition
+		covered=$(logbroker consume --times t/$partition | cut -f 1)
+		covered=$(date -u -d "$covered + 1 second" +%FT%TZ)
+		logbroker trim --all --apply t/$partition >trimmed
+		await has_passed "$(date -d "$covered" +%s000)"
+	done
+	echo new | logbroker produce t/1
+}
+
+# start_is_lost VERB ARGUMENT...
+start_is_lost() {
+	has_status 8 timeout 20 logbroker "$@" --since 30d t >out 2>job.err
+	[ ! -s out ]
+	grep -q "the earliest complete period starts at $covered$" job.err
+	grep -q -e '--on-gap earliest' job.err
+	has_status 1 grep -q seek job.err
+}
+
+# prints 'RECORD ...' ARGUMENT...
+prints() {
+	logbroker consume "${@:2}" t >out 2>job.err
+	[ "$(sort out | xargs)" = "$1" ]
+}
+
+# answers STATUS PATTERN TARGET
+answers() {
+	[ "$(curl -sS --noproxy '*' -o out -w '%{http_code}' "$url/$3")" = "$1" ]
+	grep -q "$2" out
+}
+
+a_lost_start_fails_over_http() {
+	local target
+	for target in 'records?' 'records?until=now&' 'records?live=sse&' 'records?limit=1&' 'records?limit=0&on_gap=skippable&' \
+	    '2?' 'offsets?on_gap=fail&'; do
+		answers 410 "starts at $covered; add on_gap=earliest" "${target}since=30d"
+	done
+	for target in "since=$covered" 'since=30d&on_gap=earliest' 'since=@0' 'since=30d&offset=1:1' 'until=now'; do
+		answers 200 new "records?$target"
+	done
+	answers 200 old 'records?since=30d&partitions=0'
+	answers 200 '^0:0,1:1,2:1$' 'offsets?since=30d'
+}
+
+a_period_that_has_lost_its_start_fails() {
+	local covered
+	start_with_gateway
+	lose_starts
+	start_is_lost consume
+	start_is_lost follow --until 1ms
+	start_is_lost consume --checkpoint pos
+	start_is_lost follow --checkpoint pos
+	prints new --checkpoint pos --since "$covered"
+	prints '' --checkpoint pos --since 30d
+	prints 'new old' --since 30d --on-gap earliest
+	prints 'new old' --since @0
+	prints old --since 30d -p 0
+	! command -v curl >/dev/null || a_lost_start_fails_over_http
+	logbroker backup copy >backup.out 2>&1
+	stop_broker
+	logbroker verify data >verify.out
+	logbroker repair data >repair.out
+	start_broker
+	start_is_lost consume
+	stop_broker
+	rm -r data
+	logbroker restore copy data >restore.out 2>&1
+	start_broker
+	start_is_lost consume
+	stop_broker
+}
+
+check a_period_that_has_lost_its_start_fails
 check reports_that_meet_have_each_record_once
 check a_report_waits_for_the_flush_of_its_last_record
 check periods_stay_exact_after_a_restart

@@ -1,5 +1,6 @@
 """Rule 56, for unread records that retention has removed."""
 
+import re
 import shlex
 import threading
 from pathlib import Path
@@ -112,7 +113,7 @@ def an_added_partition_counts_from_offset_0(scene: Scene) -> None:
 def a_first_start_and_an_omitted_partition_begin_at_the_log_start(scene: Scene) -> None:
     remove_unread(scene, 1)
     same(catch_up(scene.topic), ["kept"], "the consumer's records")
-    for options in {}, {"offsets": {0: 0}}, {"since": "1h"}, {"position": "0:0", "partitions": [0, 1]}:
+    for options in {}, {"offsets": {0: 0}}, {"since": "@0"}, {"position": "0:0", "partitions": [0, 1]}:
         for end in ENDS:
             batch = scene.topic.follow(**options, **end).do("next")
             same((batch["records"], batch["skipped"]), ([[1, 5, "kept"]], 0), f"the batch with {options} {end}")
@@ -156,3 +157,20 @@ def a_skip_is_saved_only_with_the_batch_that_counts_it(scene: Scene) -> None:
 def an_unknown_on_gap_is_a_bad_argument(scene: Scene) -> None:
     scene.topic.start("follow", name="wrong", on_gap="latest").fails("BadArgument")
     scene.topic.start("consumer", name="wrong", directory="state", on_gap="latest").fails("BadArgument")
+
+
+@rule(56, partitions=2)
+def a_period_that_has_lost_its_start_is_refused(scene: Scene) -> None:
+    scene.fill(["gone"], 1)
+    scene.trim(1)
+    for since, end in zip(("1h", "2020-01-01"), ENDS, strict=True):
+        error = scene.topic.read(since=since, **end).start("take").fails("Refused", status=410)
+        check(re.search(r"the earliest complete period starts at \S+Z$", error.message), f"the error must name a time: {error}")
+        for call in Job(scene.topic, since=since, **end).run, scene.topic.follow(since=since, **end).start("next"):
+            error = call.fails("Refused", status=410)
+            option = OPTION.get(scene.language, 'on_gap="earliest"')
+            check(error.message.endswith(f"Z; to skip such records always, pass {option}"), f"the error must advise: {error}")
+    scene.fill(["kept"], 1)
+    same(scene.topic.do("offsets", at="1h"), {"0": 0, "1": 1}, "the offsets")
+    same(list_texts(follow_to_end(scene.topic, since="1h", on_gap="earliest")), ["kept"], "the follower's records")
+    same(catch_up(scene.topic, since="1h", on_gap="earliest"), ["kept"], "the consumer's records")

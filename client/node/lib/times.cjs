@@ -62,12 +62,14 @@ const isRelative = (since) => typeof since === "string" && (AGE.test(since.trim(
 /** Where a consumer or follower begins without a position. "now" and "5m" count from the creation of this object. */
 class Start {
 	#parameters;
+	#isTime;
 	#age;
 	#created = now();
 
 	/** @param {Time | undefined} since @param {string} otherwise The parameters without `since`. */
 	constructor(since, otherwise = "") {
 		this.#parameters = encodeTime("since", since) || otherwise;
+		this.#isTime = since !== undefined;
 		this.#age = typeof since === "string" ? AGE.exec(since.trim()) : null;
 	}
 
@@ -77,13 +79,16 @@ class Start {
 	 * A request that takes longer, as in an outage, has named too late a time, and is repeated.
 	 * @template T
 	 * @param {(parameters: string) => Promise<T>} ask
+	 * @param {boolean} skipsRemoved Whether a period that has lost its start gives the rest.
 	 */
-	async fetch(ask) {
-		if (!this.#age) return ask(this.#parameters);
+	async fetch(ask, skipsRemoved) {
+		const isNow = this.#age && !this.#age[1];
+		const onGap = skipsRemoved || isNow ? "&on_gap=earliest" : "&on_gap=fail";
+		if (!this.#age) return ask((this.#isTime ? onGap : "") + this.#parameters);
 		for (let margin = FIRST_MARGIN_MS; ; margin *= 2) {
 			const due = now() + margin;
 			const age = `${Math.ceil(due - this.#created)}ms ${this.#age[1] ?? ""}`;
-			const result = await ask(`&since=${encodeURIComponent(age.trim())}`);
+			const result = await ask(`${onGap}&since=${encodeURIComponent(age.trim())}`);
 			if (now() <= due) return result;
 		}
 	}
