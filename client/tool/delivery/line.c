@@ -39,13 +39,18 @@ line_choose_shell(const char *line)
 bool
 line_hides_failure(const char *line)
 {
+	bool begins_word = true;
 	char quote = 0;
 
 	for (const char *at = line; *at != '\0'; at++) {
 		bool escapes = *at == '\\' && quote != '\'' && at[1] != '\0';
 		bool is_other_operator = quote == 0 && (*at == '|' || *at == '>') && at[1] == '|';
+		bool is_comment = begins_word && *at == '#';
 
-		if (escapes || is_other_operator)
+		begins_word = quote == 0 && strchr(" \t\n;&", *at) != NULL;
+		if (is_comment)
+			at += strcspn(at, "\n") - 1;
+		else if (escapes || is_other_operator)
 			at++;
 		else if (*at == quote)
 			quote = 0;
