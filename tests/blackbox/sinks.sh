@@ -81,6 +81,15 @@ a_torn_record_is_ended_before_the_next_run_repeats_it() {
 	stop_broker
 }
 
+# a_framing_without_a_delimiter_gets_none_between_runs FRAMING
+a_framing_without_a_delimiter_gets_none_between_runs() {
+	start_with 3
+	job --framing "$1" -n 1 t >>out
+	job --framing "$1" t >>out
+	logbroker consume --framing "$1" t | cmp - out
+	stop_broker
+}
+
 # ---- commands ----
 
 a_command_ends_at_its_first_failure() {
@@ -136,6 +145,15 @@ a_record_repeats_only_if_its_command_got_the_signal_too() {
 	"${follow[@]}" 'trap "exit 0" TERM; kill $PPID; cat' >>out 2>job.err
 	positions_are 2
 	seq 2 | cmp - out
+	stop_broker
+}
+
+# A script's background job begins with SIGINT ignored. The tool catches it anyway, so the command gets it too.
+a_signal_that_was_ignored_at_the_start_repeats_the_record_too() {
+	start_with 3
+	has_status 7 setsid -w env --ignore-signal=INT logbroker consume --checkpoint pos t \
+	    --exec 'trap "exit 0" INT; read n; [ $n != 2 ] || kill -INT 0' 2>job.err
+	positions_are 1
 	stop_broker
 }
 
@@ -276,11 +294,14 @@ check a_pipe_or_socket_is_refused_before_any_file_is_made
 check each_advised_replacement_of_a_pipe_works
 check a_torn_record_is_ended_before_the_next_run_repeats_it lines '\n'
 check a_torn_record_is_ended_before_the_next_run_repeats_it nul '\0'
+check a_framing_without_a_delimiter_gets_none_between_runs len32
+check a_framing_without_a_delimiter_gets_none_between_runs none
 check a_command_ends_at_its_first_failure
 check a_pipeline_needs_pipefail
 check a_partly_read_input_is_a_failure --exec-batch
 check a_partly_read_input_is_a_failure --exec-all
 check a_record_repeats_only_if_its_command_got_the_signal_too
+check a_signal_that_was_ignored_at_the_start_repeats_the_record_too
 check a_follower_of_small_batches_saves_once_a_second
 check a_follower_that_lingers_saves_each_batch
 check a_slow_command_takes_turns_between_partitions

@@ -94,6 +94,12 @@ static const struct script scripts[] = {
 	    "  run $option >out; apart=$?; run $option >>out 2>&1; echo exit $apart $?\n"
 	    "done; positions",
 	    "exit 1 1\nexit 1 1\nexit 1 1\n0\n", "cannot flush standard output" },
+	/* --linger causes a save after the batch. The kernel reports its error once, so a second flush would succeed. */
+	{ "a failed flush is not repeated at the exit",
+	    "seq 3 | logbroker produce t\n"
+	    "NFS_FULL=1 ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 LD_PRELOAD=$build/tests/faults/nfs_preload.so \\\n"
+	    "  logbroker consume --checkpoint cp --linger 0 --exec-batch 'logbroker --version' t >out; echo exit $?; positions",
+	    "exit 1\n0\n", "cannot flush standard output" },
 };
 
 int
