@@ -27,22 +27,14 @@ line_split(const char *line)
 	return words;
 }
 
-const char *
-line_choose_shell(const char *line)
-{
-	const char *first = line + strspn(line, " \t\n"), *option = strstr(first, "pipefail");
-	bool is_set = strncmp(first, "set", 3) == 0 && strspn(first + 3, " \t") > 0;
-
-	return is_set && option != NULL && option < first + strcspn(first, ";&\n") ? "bash" : "/bin/sh";
-}
-
-bool
-line_hides_failure(const char *line)
+/* Returns the first of these characters outside quotes and comments, or the line's end. || and >| do not count as a |. */
+static const char *
+find_operator(const char *at, const char *operators)
 {
 	bool begins_word = true;
 	char quote = 0;
 
-	for (const char *at = line; *at != '\0'; at++) {
+	for (; *at != '\0'; at++) {
 		bool escapes = *at == '\\' && quote != '\'' && at[1] != '\0';
 		bool is_other_operator = quote == 0 && (*at == '|' || *at == '>') && at[1] == '|';
 		bool is_comment = begins_word && *at == '#';
@@ -56,8 +48,27 @@ line_hides_failure(const char *line)
 			quote = 0;
 		else if (quote == 0 && (*at == '\'' || *at == '"'))
 			quote = *at;
-		else if (quote == 0 && *at == '|')
-			return strstr(line, "pipefail") == NULL;
+		else if (quote == 0 && strchr(operators, *at) != NULL)
+			break;
 	}
-	return false;
+	return at;
+}
+
+const char *
+line_choose_shell(const char *line)
+{
+	for (const char *end; *(line += strspn(line, " \t\n;&")) != '\0'; line = end) {
+		bool is_set = strncmp(line, "set", 3) == 0 && strspn(line + 3, " \t") > 0;
+
+		end = find_operator(line, ";&\n");
+		if (is_set && memmem(line, (size_t)(end - line), "pipefail", strlen("pipefail")) != NULL)
+			return "bash";
+	}
+	return "/bin/sh";
+}
+
+bool
+line_hides_failure(const char *line)
+{
+	return *find_operator(line, "|") != '\0' && strstr(line, "pipefail") == NULL;
 }

@@ -8,7 +8,7 @@ bool line_is_plain(const char *line);
 /* Returns the words of a plain line, in one block that the caller frees; or NULL without memory. */
 char **line_split(const char *line);
 
-/* Returns "bash" if the line begins with a `set` that names pipefail, which dash lacks. Otherwise returns "/bin/sh". */
+/* Returns "bash" if a command of the line is a `set` that names pipefail, which dash lacks. Otherwise returns "/bin/sh". */
 const char *line_choose_shell(const char *line);
 
 /* Returns true if the line has a | outside quotes and comments, and does not mention pipefail. */
