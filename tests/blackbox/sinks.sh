@@ -73,11 +73,21 @@ each_advised_replacement_of_a_pipe_works() {
 # a_torn_record_is_ended_before_the_next_run_repeats_it FRAMING DELIMITER
 a_torn_record_is_ended_before_the_next_run_repeats_it() {
 	start_with 20 %099g
-	has_status 1 with_1k_of_space job --framing "$1" t >>out
-	positions_are 0
+	head -c 1024 sent | tr '\n' "$2" >out
 	job --framing "$1" -n 5 t >>out
 	job --framing "$1" t >>out
 	{ head -c 1024 sent && echo && cat sent; } | tr '\n' "$2" | cmp - out
+	stop_broker
+}
+
+# a_full_disk_leaves_no_torn_record FRAMING
+a_full_disk_leaves_no_torn_record() {
+	start_with 20 %099g
+	job --framing "$1" -n 2 t >>out
+	has_status 1 with_1k_of_space job --framing "$1" t >>out
+	positions_are 2
+	job --framing "$1" t >>out
+	logbroker consume --framing "$1" t | cmp - out
 	stop_broker
 }
 
@@ -294,6 +304,8 @@ check a_pipe_or_socket_is_refused_before_any_file_is_made
 check each_advised_replacement_of_a_pipe_works
 check a_torn_record_is_ended_before_the_next_run_repeats_it lines '\n'
 check a_torn_record_is_ended_before_the_next_run_repeats_it nul '\0'
+check a_full_disk_leaves_no_torn_record lines
+check a_full_disk_leaves_no_torn_record len32
 check a_framing_without_a_delimiter_gets_none_between_runs len32
 check a_framing_without_a_delimiter_gets_none_between_runs none
 check a_command_ends_at_its_first_failure
