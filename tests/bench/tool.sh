@@ -70,8 +70,8 @@ consume_into_file() {
 	sync .
 }
 
-# compare_files RECORDS BYTES
-compare_files() {
+# compare_file_outputs RECORDS BYTES
+compare_file_outputs() {
 	store_lines "$1" "$2"
 	alternate_builds "broker: consume_into_file $1" "broker_cat: consume_into_file $1 --exec-batch cat"
 	title "consume --checkpoint >file, $1 records of $2 B"
@@ -82,7 +82,7 @@ compare_files() {
 
 row_file() {
 	need_disk
-	compare_sizes compare_files
+	compare_sizes compare_file_outputs
 }
 
 count_in_two_steps() {
