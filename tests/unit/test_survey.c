@@ -187,7 +187,9 @@ START_TEST(a_running_broker_causes_no_finding)
 	ck_assert_int_eq(survey.state, MANIFEST_CURRENT);
 	ck_assert_int_eq(survey.manifest.log_start, partition_log_start(kit.p));
 	ck_assert_int_ge(survey.manifest.active_base, 36);
-	for (size_t i = 0; i < survey.manifest.count; i++)
+	/* The first entry dates the removed records. */
+	ck_assert_int_eq(survey.sealed[0], SURVEY_RETIRED);
+	for (size_t i = 1; i < survey.manifest.count; i++)
 		ck_assert_int_eq(survey.sealed[i], SURVEY_INTACT);
 }
 END_TEST
