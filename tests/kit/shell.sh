@@ -4,6 +4,7 @@
 build=${LOGBROKER_BUILD:-$PWD}
 scratch=$(realpath "$(mktemp -d)")
 trap 'rm -rf "$scratch"' EXIT
+mkfifo "$scratch/silent"	# A read that times out is a pause without a process.
 checks=0
 failures=0
 export LC_ALL=C LOGBROKER_CONTROL=control.sock
@@ -42,7 +43,7 @@ await() {
 	local deadline=$((SECONDS + 120)) polls=0
 	until "$@"; do
 		[ $SECONDS -lt $deadline ] || return 1
-		sleep "0.0$((++polls < 10 ? 1 : 5))"
+		read -rt "0.0$((++polls < 5 ? 1 : 5))" _ <>"$scratch/silent" || :
 	done
 }
 
