@@ -1,6 +1,6 @@
 #!/bin/bash
 # add_gcc.sh ROOT: installs GCC 16 from conda-forge as ROOT/usr/local/bin/gcc, on amd64.
-# With the Debian of base.sh, this stands in for the official image.
+# With the Debian of base.sh, this replaces the official image.
 set -euo pipefail
 root=$(realpath "$1")
 
