@@ -38,7 +38,8 @@ a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas() {
 	TMPDIR=. sh -c "exec $(sed -n 2p commands)" >broker.out 2>broker.err &
 	broker=$!
 	await grep -qs '^Ctrl-C' broker.out
-	sh -ec "$(tail -n +3 commands)" | hide_times | diff <(grep -v '^\$ ' steps | hide_times) -
+	sh -ec "$(tail -n +3 commands)" >shown
+	hide_times <shown | diff <(grep -v '^\$ ' steps | hide_times) -
 	no_proxy='' eval "$(print_example '-m venv' $page | sed 's/^\$ //; s/\\(ti/./')" >installed
 	for example in 'key=str(key)' read_json; do
 		print_example "$example" $page | sed "s/127.0.0.1/$host/" |
