@@ -15,9 +15,9 @@ configure() {
 	topics+=$'[log]\nvisibility = durable\nsegment_bytes = 1MiB\n'"write_mode = ${mode:-file}"
 }
 
-# numbers FIRST LAST: records of $width bytes.
+# numbers FIRST LAST: records of $width bytes, unless $format is set. There, _ stands for a zero byte.
 numbers() {
-	seq -f "%0${width:-92}g" "$1" "$2"
+	seq -f "${format:-%0${width:-92}g}" "$1" "$2" | tr _ '\0'
 }
 
 # flip FILE POSITION MASK
@@ -69,6 +69,10 @@ damage_after_the_recovery_point_keeps_the_partition_closed() {
 	logbroker consume a/0 --from 151 | cmp - <(numbers 151 200)
 	logbroker consume a/0 --from 0 --to 150 | cmp - <(numbers 0 149)
 	stop_broker
+}
+
+damage_in_a_record_with_zero_words_is_no_hole() {
+	format=before-the-zeros________________%060g damage_after_the_recovery_point_keeps_the_partition_closed file 92 50 255
 }
 
 # MODE POSITION BYTES: those bytes never reached the disk. Record 150 begins at position 15000.
@@ -318,6 +322,7 @@ check damage_after_the_recovery_point_keeps_the_partition_closed file 92 50 1
 check damage_after_the_recovery_point_keeps_the_partition_closed file 92 1 1
 check damage_after_the_recovery_point_keeps_the_partition_closed mapped 92 50 255
 check damage_after_the_recovery_point_keeps_the_partition_closed file 3000 1500 4
+check damage_in_a_record_with_zero_words_is_no_hole
 check a_hole_needs_no_operator file 15360 512
 check a_hole_needs_no_operator mapped 15040 8
 check a_renamed_topic_gets_its_journaled_records 'b c'
