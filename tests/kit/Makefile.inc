@@ -12,4 +12,4 @@ endif
 	%D%/rest.c %D%/rest.h %D%/session.c %D%/session.h
 libclock_ldflags = $(AM_LDFLAGS) -Wl,--wrap=lb_common_clock_now_ns
 EXTRA_DIST += %D%/cgroup.sh %D%/gaps.sh %D%/kafka.sh %D%/round_trip.sh %D%/shell.sh %D%/skip.sh %D%/wallclock.sh
-EXTRA_DIST += %D%/python.sh %D%/runtimes.sh
+EXTRA_DIST += %D%/leak_check.c %D%/python.sh %D%/runtimes.sh
