@@ -337,7 +337,7 @@ run_writer(const char *pattern, const char *signal_name, int status)
 	admin_run(&broker, command);
 }
 
-/* With `_i` 1, the backup has copied the journaled records before the power cut. */
+/* With an odd `_i`, the backup has copied the journaled records before the power cut. From 2 on, it cannot read a journal. */
 START_TEST(a_continuous_backup_waits_for_the_records_that_only_the_journal_has)
 {
 	const char *with_zstd = getenv("WITH_ZSTD");
@@ -351,12 +351,14 @@ START_TEST(a_continuous_backup_waits_for_the_records_that_only_the_journal_has)
 	if (!start_journaled_on_small_disk())
 		return;
 	ck_assert_int_eq(kill(broker.pid, SIGCONT), 0);	/* the worker stays frozen */
-	if (_i == 1)
+	if (_i % 2 == 1)
 		run_writer("is up to date", "KILL", 128 + SIGKILL);
 	cut_power_and_fill_disk();
 	fd = session_reopen(&config);
-	run_writer("late: .* only in a worker journal", "TERM", 7);
-	admin_run(&broker, "rm data/ballast");
+	if (_i >= 2)
+		admin_run(&broker, "ln -s worker-9.journal data/worker-9.journal");
+	run_writer(_i == 2 ? "late: a-0: cannot read worker-9.journal" : "late: .* only in a worker journal", "TERM", 7);
+	admin_run(&broker, "rm -f data/worker-9.journal data/ballast");
 	run_writer("is up to date, in the folder 000001", "TERM", 0);
 	snprintf(command, sizeof(command), "logbroker restore dest restored | grep 'a/0: start 0, end %lld,'", (long long)end);
 	admin_run(&broker, command);
@@ -437,7 +439,7 @@ main(void)
 	tcase_add_loop_test(tests, a_worker_reads_the_journal_of_another_only_if_partitions_have_moved, 0, 2);
 	tcase_add_test(tests, a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space);
 	tcase_add_test(tests, a_backup_names_the_records_that_only_the_journal_has);
-	tcase_add_loop_test(tests, a_continuous_backup_waits_for_the_records_that_only_the_journal_has, 0, 2);
+	tcase_add_loop_test(tests, a_continuous_backup_waits_for_the_records_that_only_the_journal_has, 0, 4);
 	tcase_add_test(tests, retention_frees_the_space_that_a_replay_needs);
 	tcase_add_test(tests, a_trim_leaves_no_copy_in_the_journal);
 	tcase_add_test(tests, replay_brings_no_trimmed_record_back);

@@ -382,17 +382,35 @@ follow_log(struct visit *v)
 	return result == TRACK_GOOD && v->job != NULL ? pack_log(v) : result;
 }
 
-/* After a power cut, a broker without disk space serves records from a journal, and the segment lacks them. */
-static bool
-awaits_replay(const struct visit *v, struct track_data *data)
+/*
+ * After a power cut, a broker without disk space serves records from a journal, and the segment lacks them. Returns
+ * TRACK_UNAVAILABLE if that is so, or if an error hides the answer.
+ */
+static enum track_result
+check_journals(struct visit *v, struct track_data *data)
 {
+	const struct journal_set *journals = &data->journals;
+
 	if (!data->has_journals)
 		journal_set_read(&data->journals, data->folder->fd, NULL);
 	data->has_journals = true;
-	for (const struct journal_run *run = NULL; (run = journal_set_next(&data->journals, v->log->name, run)) != NULL;)
-		if (run->entry.offset <= v->track->at.end && replay_judge(data->folder->fd, &run->entry) == REPLAY_NEEDED)
-			return true;
-	return false;
+	if (journals->error != 0) {
+		errno = journals->error;
+		return note_unreadable(v, strcmp(journals->unread, ".") == 0 ? "the worker journals" : journals->unread);
+	}
+	for (const struct journal_run *run = NULL; (run = journal_set_next(journals, v->log->name, run)) != NULL;) {
+		enum replay_verdict verdict;
+
+		if (run->entry.offset > v->track->at.end)
+			continue;
+		verdict = replay_judge(data->folder->fd, &run->entry);
+		if (verdict == REPLAY_ERROR)
+			return note_unreadable(v, "its files");
+		if (verdict == REPLAY_NEEDED)
+			return note_problem(v, TRACK_UNAVAILABLE,
+			    "its last records are only in a worker journal; see logbroker status");
+	}
+	return TRACK_GOOD;
 }
 
 /* The second attempt is for a replay that has ended after the first. */
@@ -403,9 +421,8 @@ follow_or_wait(struct visit *v, struct track_data *data)
 
 	if (result != TRACK_OTHER_LOG && result != TRACK_DAMAGED)
 		return result;
-	if (awaits_replay(v, data))
-		return note_problem(v, TRACK_UNAVAILABLE, "its last records are only in a worker journal; see logbroker status");
-	return follow_log(v);
+	result = check_journals(v, data);
+	return result == TRACK_GOOD ? follow_log(v) : result;
 }
 
 /* Retention may remove a segment after the manifest was read. So a failure counts only if the log start has stayed. */
