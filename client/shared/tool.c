@@ -12,12 +12,14 @@
 
 #include "common/clock.h"
 
+enum { LINE_BYTES = 2048 };
+
 const char *tool_name = "logbroker";
 
 static int stop_fd = -1;
 static volatile sig_atomic_t stop_wanted, child_pid;
 static _Atomic int64_t stop_since_ns;
-static bool progress_shown, muted;
+static bool progress_shown;
 
 void
 tool_show_progress(const char *format, ...)
@@ -50,14 +52,12 @@ tool_clear_progress(void)
 void
 tool_say(const char *format, ...)
 {
-	char line[2048];
+	char line[LINE_BYTES];
 	int used = snprintf(line, sizeof(line), "%s: ", tool_name);
 	size_t room = sizeof(line) - (size_t)used - 1;
 	va_list arguments;
 	int n;
 
-	if (muted)
-		return;
 	va_start(arguments, format);
 	n = vsnprintf(line + used, room, format, arguments);
 	va_end(arguments);
@@ -69,15 +69,29 @@ tool_say(const char *format, ...)
 }
 
 void
-tool_mute(bool mute)
+tool_add_reason(struct tool_reason *reason, const char *format, ...)
 {
-	muted = mute;
+	char line[LINE_BYTES];
+	va_list arguments;
+	size_t bytes;
+
+	va_start(arguments, format);
+	vsnprintf(line, sizeof(line), format, arguments);
+	va_end(arguments);
+	bytes = strlen(line) + 1;
+	if (reason == nullptr) {
+		tool_say("%s", line);
+	} else if (bytes <= sizeof(reason->lines) - reason->bytes) {
+		memcpy(reason->lines + reason->bytes, line, bytes);
+		reason->bytes += bytes;
+	}
 }
 
-bool
-tool_is_muted(void)
+void
+tool_say_reason(const struct tool_reason *reason)
 {
-	return muted;
+	for (size_t at = 0; at < reason->bytes; at += strlen(reason->lines + at) + 1)
+		tool_say("%s", reason->lines + at);
 }
 
 void

@@ -28,9 +28,19 @@ extern const char *tool_name;	/* the prefix of messages; "logbroker" unless main
 
 /* "NAME: text" and a newline on stderr, in one write. */
 void tool_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* Turns tool_say off or on, for a program that retries what it has reported as failed. */
-void tool_mute(bool mute);
-bool tool_is_muted(void);
+
+/*
+ * Why a call has failed, for a caller that expects the failure or has already reported it. The caller zeroes a new one. A call
+ * that gets nullptr instead prints its reason.
+ */
+struct tool_reason {
+	char lines[8192];	/* each ends with a zero byte; a line that does not fit is dropped */
+	size_t bytes;
+};
+
+void tool_add_reason(struct tool_reason *reason, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void tool_say_reason(const struct tool_reason *reason);
+
 /* Shows a line on stderr if that is a terminal, a few times a second at most. The next line or message replaces it. */
 void tool_show_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void tool_clear_progress(void);

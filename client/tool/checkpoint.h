@@ -12,6 +12,7 @@
 #include <logbroker.h>
 
 #include "client/shared/position.h"
+#include "client/shared/tool.h"
 
 enum { CHECKPOINT_PARTITION_MAX = 99998 };
 
@@ -44,7 +45,7 @@ int checkpoint_open(struct checkpoint *checkpoint, const char *path, const char 
 /* Like checkpoint_read, but locks the file first. Writes nothing. */
 int checkpoint_lock(struct checkpoint *checkpoint, const char *path, const char *topic);
 /* Adds FILE.fingerprints to a checkpoint that was only read or locked. Returns an enum tool_exit. */
-int checkpoint_read_fingerprints(struct checkpoint *checkpoint);
+int checkpoint_read_fingerprints(struct checkpoint *checkpoint, struct tool_reason *reason);
 /* Notes a selection (NULL: all) beside an open checkpoint. Returns an enum tool_exit. */
 int checkpoint_select(struct checkpoint *checkpoint, const char *selection);
 void checkpoint_close(struct checkpoint *checkpoint);

@@ -333,7 +333,7 @@ take_fingerprint(struct checkpoint *checkpoint, char *line)
 }
 
 int
-checkpoint_text_read_fingerprints(struct checkpoint *checkpoint)
+checkpoint_text_read_fingerprints(struct checkpoint *checkpoint, struct tool_reason *reason)
 {
 	char name[PATH_MAX], line[LINE_BYTES];
 	FILE *file = checkpoint_text_name_beside(name, checkpoint, ".fingerprints") ? fopen(name, "re") : NULL;
@@ -350,7 +350,7 @@ checkpoint_text_read_fingerprints(struct checkpoint *checkpoint)
 		fclose(file);
 	if (problem == NULL)
 		return TOOL_DONE;
-	tool_say("%s: %s; remove it to go on without checking that the log is the same", name, problem);
+	tool_add_reason(reason, "%s: %s; remove it to go on without checking that the log is the same", name, problem);
 	return TOOL_USAGE;
 }
 

@@ -17,7 +17,7 @@ bool checkpoint_text_name_beside(char name[PATH_MAX], const struct checkpoint *c
 int checkpoint_text_read(struct checkpoint *checkpoint, int fd, const char *topic);
 /* These read FILE.partitions and FILE.fingerprints, if they exist. */
 int checkpoint_text_read_selection(struct checkpoint *checkpoint);
-int checkpoint_text_read_fingerprints(struct checkpoint *checkpoint);
+int checkpoint_text_read_fingerprints(struct checkpoint *checkpoint, struct tool_reason *reason);
 /* Reports errno for the checkpoint's path. */
 int checkpoint_text_say_unreadable(const struct checkpoint *checkpoint);
 

@@ -91,6 +91,7 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static int root_fd = -1;
+	static struct tool_reason ignored;
 	struct staging staging = { .data.fd = -1 };
 	struct rebuild rebuild = { .staging = &staging, .directory.fd = -1 };
 
@@ -98,7 +99,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		return 0;
 	if (top.fd == -1)
 		fuzz_files_prepare(&root_fd, &top.fd);
-	tool_mute(true);
+	top.reason = &ignored;
 	check_name(data, size);
 	write_piece(data, size);
 	require(folder_open(&staging.stage, &top, "stage", O_CREAT) == TOOL_DONE);

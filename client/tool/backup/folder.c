@@ -16,8 +16,8 @@
 #include "common/durable.h"
 #include "worker/storage/file.h"
 
-int
-folder_open(struct folder *folder, const struct folder *parent, const char *name, int flags)
+static int
+open_directory(struct folder *folder, const struct folder *parent, const char *name, int flags)
 {
 	int at = parent == NULL ? AT_FDCWD : parent->fd;
 
@@ -31,6 +31,29 @@ folder_open(struct folder *folder, const struct folder *parent, const char *name
 	if (folder->fd != -1 && parent != NULL && (flags & O_CREAT) != 0)
 		file_copy_owner(folder->fd, parent->fd);
 	return folder->fd == -1 ? folder_fail(folder, (flags & O_CREAT) != 0 ? "create or open" : "open", "") : TOOL_DONE;
+}
+
+int
+folder_open(struct folder *folder, const struct folder *parent, const char *name, int flags)
+{
+	folder->reason = parent == NULL ? nullptr : parent->reason;
+	return open_directory(folder, parent, name, flags);
+}
+
+int
+folder_open_path(struct folder *folder, const char *path, int flags, struct tool_reason *reason)
+{
+	folder->reason = reason;
+	return open_directory(folder, nullptr, path, flags);
+}
+
+struct folder
+folder_borrow(const struct folder *folder, struct tool_reason *reason)
+{
+	struct folder copy = *folder;
+
+	copy.reason = reason;
+	return copy;
 }
 
 void
@@ -49,7 +72,8 @@ folder_check_path(const struct folder *folder)
 	if (fstat(folder->fd, &opened) == 0 && stat(folder->path, &named) == 0 && opened.st_dev == named.st_dev &&
 	    opened.st_ino == named.st_ino)
 		return TOOL_DONE;
-	tool_say("%s was moved, removed or unmounted during the run, so the copy is not there; check the path and run again",
+	tool_add_reason(folder->reason,
+	    "%s was moved, removed or unmounted during the run, so the copy is not there; check the path and run again",
 	    folder->path);
 	return TOOL_INTERNAL;
 }
@@ -57,7 +81,8 @@ folder_check_path(const struct folder *folder)
 int
 folder_fail(const struct folder *folder, const char *action, const char *name)
 {
-	tool_say("cannot %s %s%s%s: %s", action, folder->path, *name == '\0' ? "" : "/", name, tool_explain(errno));
+	tool_add_reason(folder->reason, "cannot %s %s%s%s: %s", action, folder->path, *name == '\0' ? "" : "/", name,
+	    tool_explain(errno));
 	return TOOL_INTERNAL;
 }
 
@@ -162,7 +187,7 @@ folder_refuse_entry(const struct folder *folder, const char *name, const char *a
 
 	snprintf(shown, sizeof(shown), "%.*s", (int)sizeof(shown) - 1, name);
 	tool_mask_controls(shown);
-	tool_say("%s is not empty%.*s: it has '%s'%s", folder->path, clause, advice, shown, advice + clause);
+	tool_add_reason(folder->reason, "%s is not empty%.*s: it has '%s'%s", folder->path, clause, advice, shown, advice + clause);
 	return TOOL_USAGE;
 }
 

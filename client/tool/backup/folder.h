@@ -7,16 +7,24 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "client/shared/tool.h"
+
 enum { FOLDER_MODE = 0750 };
 
 struct folder {
 	int fd;		/* -1: not open */
 	char path[PATH_MAX];
+	struct tool_reason *reason;	/* gets the errors of calls on this folder and on its subdirectories; nullptr: stderr */
 };
 
 /* `parent` may be NULL. `flags` may have O_CREAT and O_NOFOLLOW. With O_CREAT, root gives the directory the parent's owner. */
 int folder_open(struct folder *folder, const struct folder *parent, const char *name, int flags);
+/* The same without a parent. `reason` must outlive the calls on the folder. */
+int folder_open_path(struct folder *folder, const char *path, int flags, struct tool_reason *reason);
 void folder_close(struct folder *folder);
+
+/* Returns a copy whose errors go to `reason`. It shares the descriptor, so do not close it. */
+struct folder folder_borrow(const struct folder *folder, struct tool_reason *reason);
 
 /* Fails if the path no longer leads to the open directory. */
 int folder_check_path(const struct folder *folder);

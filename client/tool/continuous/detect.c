@@ -9,7 +9,8 @@
 static bool
 is_continuous(const struct options *options)
 {
-	const struct remote local = { .name = options->operands[0] };
+	struct tool_reason ignored = {};
+	const struct remote local = { .name = options->operands[0], .reason = &ignored };
 	struct labels folders = { 0 };
 
 	if (options->list || options->at != NULL || options->positions != NULL)
@@ -20,9 +21,7 @@ is_continuous(const struct options *options)
 		return false;
 	if (remote_has_host(local.name))
 		return true;
-	tool_mute(true);
 	remote_list(&local, NULL, &folders);
-	tool_mute(false);
 	free(folders.items);
 	return folders.count > 0;
 }

@@ -226,7 +226,8 @@ download_batch(struct download *d, const struct batch *b, const char *from)
 		if (missing == 0)
 			return TOOL_DONE;
 		if (outcome == RCLONE_GARBLED) {
-			tool_say("cannot decrypt a piece: it is damaged, or the remote's password is wrong (%s)", rclone_explain());
+			tool_add_reason(b->remote->reason,
+			    "cannot decrypt a piece: it is damaged, or the remote's password is wrong (%s)", rclone_explain());
 			return TOOL_DONE;
 		}
 		if (before > (size_t)d->transfers)
@@ -234,7 +235,8 @@ download_batch(struct download *d, const struct batch *b, const char *from)
 		if (missing < before) {
 			stall = (struct stall){ .began_ns = clock_now_ns() };
 		} else if (!await_retry(d, &stall, outcome, from)) {
-			tool_say("cannot download pieces from %s to %s: %s", from, b->scratch->path, explain_failure(outcome));
+			tool_add_reason(b->remote->reason, "cannot download pieces from %s to %s: %s", from, b->scratch->path,
+			    explain_failure(outcome));
 			if (outcome != RCLONE_NO_SPACE && outcome != RCLONE_NOT_RUN)
 				d->failed = *find_missing(b);
 			return TOOL_UNREACHABLE;
@@ -251,7 +253,7 @@ download_pieces(struct download *d, const struct remote *remote, const struct la
 	int result;
 
 	if (remote->rclone == NULL)
-		return folder_open(found, NULL, from.text, 0);
+		return folder_open_path(found, from.text, 0, remote->reason);
 	if (d->transfers == 0)
 		choose_transfers(d);
 	result = download_batch(d, &batch, from.text);
@@ -281,11 +283,12 @@ read_first_byte(const char *path)
 static enum rclone_outcome
 probe_whole_piece(const struct remote *remote, const struct label *folder, const struct label *piece, const struct folder *parent)
 {
+	const struct folder top = folder_borrow(parent, remote->reason);
 	struct folder scratch;
 	const struct batch batch = { remote, folder, piece, 1, &scratch };
 	enum rclone_outcome outcome = RCLONE_NOT_RUN;
 
-	if (folder_open(&scratch, parent, PROBE_NAME, O_CREAT) == TOOL_DONE)
+	if (folder_open(&scratch, &top, PROBE_NAME, O_CREAT) == TOOL_DONE)
 		outcome = fetch_undecrypted(&batch, piece);
 	folder_close(&scratch);
 	folder_remove_tree(parent->fd, PROBE_NAME);

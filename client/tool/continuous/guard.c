@@ -191,14 +191,15 @@ search_with_naming(struct search *s, const struct naming *naming)
 {
 	char encryption[64], encoding[64];
 	const char *const flags[REMOTE_FLAGS] = { encryption, encoding, "--crypt-directory-name-encryption=true" };
+	struct tool_reason ignored = {};
 	int result;
 
 	snprintf(encryption, sizeof(encryption), "--crypt-filename-encryption=%s", naming->encryption);
 	snprintf(encoding, sizeof(encoding), "--crypt-filename-encoding=%s", naming->encoding);
 	s->root.flags = flags;
-	tool_mute(true);
+	s->root.reason = &ignored;
 	result = search_root(s);
-	tool_mute(false);
+	s->root.reason = nullptr;
 	s->root.flags = NULL;
 	/* The naming changes the root's path too. That path may be missing or forbidden, although the server works. */
 	if (s->names == 0 && (result == TOOL_USAGE || result == TOOL_REFUSED))

@@ -50,7 +50,7 @@ has_successor(const struct labels *pieces, size_t at)
 }
 
 static void
-report_ends(const struct label *folder, const struct labels *pieces)
+report_ends(const struct label *folder, const struct labels *pieces, struct tool_reason *reason)
 {
 	for (size_t i = 0; i < pieces->count; i++) {
 		const struct label *end = has_successor(pieces, i) ? NULL : &pieces->items[i];
@@ -58,8 +58,8 @@ report_ends(const struct label *folder, const struct labels *pieces)
 		while (end != NULL && !label_is_point(end))
 			end = find_predecessor(pieces, end);
 		if (end != NULL)
-			tool_say("one history ends at %s in the folder %s: --at %s", label_format_time(end->time_ms).text,
-			    label_format(folder).text, label_format(end).text);
+			tool_add_reason(reason, "one history ends at %s in the folder %s: --at %s",
+			    label_format_time(end->time_ms).text, label_format(folder).text, label_format(end).text);
 	}
 }
 
@@ -68,11 +68,12 @@ report_writers(const struct remote *remote, const struct labels *folders, int64_
 {
 	struct labels pieces = { 0 };
 
-	tool_say("two writers have used %s, as after a machine was cloned; choose a history with --at PIECE", remote->name);
+	tool_add_reason(remote->reason, "two writers have used %s, as after a machine was cloned; choose a history with --at PIECE",
+	    remote->name);
 	for (size_t i = 0; i < folders->count; i++)
 		if (folders->items[i].number >= first_folder &&
 		    remote_list_known(remote, &folders->items[i], &pieces) == TOOL_DONE)
-			report_ends(&folders->items[i], &pieces);
+			report_ends(&folders->items[i], &pieces, remote->reason);
 	free(pieces.items);
 	return TOOL_RANGE;
 }

@@ -293,7 +293,7 @@ open_parent(const struct folder *top, const char *path)
 
 /* An unknown name gives -1, which fchown ignores. */
 static void
-find_owner(struct owner *owner, const struct fileset_file *file)
+find_owner(struct owner *owner, const struct fileset_file *file, struct tool_reason *notices)
 {
 	const struct passwd *user;
 	const struct group *group;
@@ -307,16 +307,17 @@ find_owner(struct owner *owner, const struct fileset_file *file)
 	owner->uid = user != NULL ? user->pw_uid : (uid_t)number_parse(owner->user, UINT32_MAX);
 	owner->gid = group != NULL ? group->gr_gid : (gid_t)number_parse(owner->group, UINT32_MAX);
 	if (owner->uid == (uid_t)-1 || owner->gid == (gid_t)-1)
-		tool_say("this machine does not know %s:%s, the owner of %s; unless its unit has DynamicUser, create the user and "
-		    "run chown -R on the directory", owner->user, owner->group, file->path);
+		tool_add_reason(notices, "this machine does not know %s:%s, the owner of %s; unless its unit has DynamicUser, "
+		    "create the user and run chown -R on the directory", owner->user, owner->group, file->path);
 	else if (geteuid() != 0 && owner->uid != geteuid())
-		tool_say("the files of the user %s now belong to you; to keep their owner, restore as root", owner->user);
+		tool_add_reason(notices, "the files of the user %s now belong to you; to keep their owner, restore as root",
+		    owner->user);
 }
 
 static int
-set_access(int fd, const struct fileset_file *file, struct owner *owner)
+set_access(int fd, const struct fileset_file *file, struct owner *owner, struct tool_reason *notices)
 {
-	find_owner(owner, file);
+	find_owner(owner, file, notices);
 	if (fchown(fd, owner->uid, owner->gid) == -1 && geteuid() == 0)
 		return -1;
 	return fchmod(fd, file->mode & (S_ISDIR(file->mode) ? 03777 : 0777));
@@ -337,7 +338,9 @@ write_file(const struct folder *top, const char *path, const struct fileset_file
 	fd = file_close(fd, openat(fd, name, flags | O_CLOEXEC | O_NOFOLLOW, 0600));
 	if (fd == -1)
 		return -1;
-	return file_close(fd, owner == NULL ? segment_write(fd, file->content, file->size, 0) : set_access(fd, file, owner));
+	if (owner != NULL)
+		return file_close(fd, set_access(fd, file, owner, top->reason));
+	return file_close(fd, segment_write(fd, file->content, file->size, 0));
 }
 
 /* Returns the rest of the path, from its slash on, or NULL if the file is not below the directory. */
@@ -365,7 +368,7 @@ positions_write(const struct fileset *set, const struct fileset_file *tree, cons
 	for (size_t i = set->count; i-- > 0;)
 		if ((path = strip_prefix(&set->files[i], prefix)) != NULL && write_file(top, path, &set->files[i], &owner) == -1)
 			return folder_fail(top, "set the owner or mode of", path + 1);
-	if (tree != NULL && set_access(top->fd, tree, &owner) == -1 && geteuid() == 0)
+	if (tree != NULL && set_access(top->fd, tree, &owner, top->reason) == -1 && geteuid() == 0)
 		return folder_fail(top, "set the owner or mode of", "");
 	return durable_syncfs(top->fd) == 0 ? TOOL_DONE : folder_fail(top, "flush", "");
 }

@@ -40,13 +40,14 @@ remote_join_local_path(const struct folder *folder, const char *file)
 
 /* Reports rclone's failure, if it is one. */
 static int
-report_outcome(enum rclone_outcome outcome, const char *action, const char *path)
+report_outcome(const struct remote *remote, enum rclone_outcome outcome, const char *action, const char *path)
 {
 	if (outcome == RCLONE_DONE)
 		return TOOL_DONE;
-	tool_say("cannot %s %s: %s", action, path, rclone_explain());
+	tool_add_reason(remote->reason, "cannot %s %s: %s", action, path, rclone_explain());
 	if (strstr(rclone_explain(), "didn't find section") != NULL)
-		tool_say("check the name of the remote, and that RCLONE_CONFIG names the file that defines it");
+		tool_add_reason(remote->reason,
+		    "check the name of the remote, and that RCLONE_CONFIG names the file that defines it");
 	return outcome == RCLONE_REFUSED ? TOOL_REFUSED : TOOL_UNREACHABLE;
 }
 
@@ -84,6 +85,15 @@ remote_init(struct remote *remote, const char *name)
 	tool_say("%s; %s needs rclone 1.60 or later in PATH, so install the package rclone, or correct its settings",
 	    rclone_explain(), name);
 	return outcome == RCLONE_NOT_RUN ? TOOL_INTERNAL : TOOL_USAGE;
+}
+
+struct remote
+remote_borrow(const struct remote *remote, struct tool_reason *reason)
+{
+	struct remote copy = *remote;
+
+	copy.reason = reason;
+	return copy;
 }
 
 /* ---- listing ---- */
@@ -196,8 +206,8 @@ list_with_rclone(const struct remote *remote, const char *path, struct scanning 
 	}
 	s->is_absent = outcome == RCLONE_ABSENT;
 	if (done == 0)
-		return s->is_absent ? TOOL_DONE : report_outcome(outcome, "list", path);
-	tool_say("out of memory");
+		return s->is_absent ? TOOL_DONE : report_outcome(remote, outcome, "list", path);
+	tool_add_reason(remote->reason, "out of memory");
 	return TOOL_INTERNAL;
 }
 
@@ -225,7 +235,7 @@ add_listing(const struct remote *remote, const char *directory, struct scanning 
 		return list_with_rclone(remote, path.text, s);
 	if (folder_visit_path(AT_FDCWD, path.text, add_file, s) == 0)
 		return TOOL_DONE;
-	tool_say("cannot list %s: %s", path.text, tool_explain(errno));
+	tool_add_reason(remote->reason, "cannot list %s: %s", path.text, tool_explain(errno));
 	return TOOL_UNREACHABLE;
 }
 
@@ -250,7 +260,8 @@ remote_list(const struct remote *remote, const struct label *folder, struct labe
 static int
 report_not_found(const struct remote *remote, const char *directory)
 {
-	tool_say("cannot list %s: rclone has seen this directory, but now does not find it; check the server, and try again",
+	tool_add_reason(remote->reason,
+	    "cannot list %s: rclone has seen this directory, but now does not find it; check the server, and try again",
 	    remote_join_path(remote, directory, "").text);
 	return TOOL_UNREACHABLE;
 }
@@ -325,14 +336,15 @@ print_directories(const struct remote *remote, FILE *output)
 	if (remote->rclone != NULL) {
 		outcome = run_listing(remote, "--format=p", "--dirs-only", remote->rclone, output);
 		if (outcome != RCLONE_ABSENT)
-			return report_outcome(outcome, "list", remote->rclone);
+			return report_outcome(remote, outcome, "list", remote->rclone);
 	} else if ((fd = open(remote->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) != -1 || errno != ENOENT) {
 		if (fd != -1 && file_close(fd, folder_visit(fd, print_directory, &p)) == 0 && fseek(output, 0, SEEK_SET) == 0)
 			return TOOL_DONE;
-		tool_say("cannot list %s: %s", remote_join_path(remote, p.failed, "").text, tool_explain(errno));
+		tool_add_reason(remote->reason, "cannot list %s: %s", remote_join_path(remote, p.failed, "").text,
+		    tool_explain(errno));
 		return TOOL_UNREACHABLE;
 	}
-	tool_say("%s does not exist; check its spelling, mount its disk, or create it", remote->name);
+	tool_add_reason(remote->reason, "%s does not exist; check its spelling, mount its disk, or create it", remote->name);
 	return TOOL_USAGE;
 }
 
@@ -345,7 +357,7 @@ remote_visit_directories(const struct remote *remote, int (*visit)(const char *n
 	int result;
 
 	if (output == NULL)
-		return report_outcome(RCLONE_NOT_RUN, "list", remote->name);
+		return report_outcome(remote, RCLONE_NOT_RUN, "list", remote->name);
 	result = print_directories(remote, output);
 	while (result == TOOL_DONE && fgets(line, sizeof(line), output) != NULL) {
 		line[strcspn(line, "/")] = '\0';
@@ -363,7 +375,9 @@ static int
 enter_directory(struct folder *folder, const char *name, bool create)
 {
 	struct folder parent = *folder;
-	int result = folder_open(folder, parent.fd == -1 ? NULL : &parent, name, create ? O_CREAT : 0);
+	int flags = create ? O_CREAT : 0;
+	int result = parent.fd == -1 ? folder_open_path(folder, name, flags, parent.reason) :
+	    folder_open(folder, &parent, name, flags);
 
 	folder_close(&parent);
 	return result == TOOL_DONE && create ? folder_flush(folder, "..") : result;
@@ -406,7 +420,7 @@ static int
 put_in_directory(const struct remote *remote, const struct label *folder, const struct label *piece, const struct folder *from)
 {
 	const struct label_text group = label_format_group(folder, piece);
-	struct folder to = { .fd = -1 };
+	struct folder to = { .fd = -1, .reason = remote->reason };
 	bool is_first = piece->number == 1;
 	int result = enter_directory(&to, remote->name, is_first && folder->number == 1);
 
@@ -417,7 +431,7 @@ put_in_directory(const struct remote *remote, const struct label *folder, const 
 	if (result == TOOL_DONE)
 		result = store_file(from, label_format(piece).text, &to);
 	else
-		tool_say("check that the disk of %s is mounted and writable", remote->name);
+		tool_add_reason(remote->reason, "check that the disk of %s is mounted and writable", remote->name);
 	folder_close(&to);
 	return result == TOOL_DONE ? result : TOOL_UNREACHABLE;
 }
@@ -442,14 +456,15 @@ remote_put(const struct remote *remote, const struct label *folder, const struct
 	const struct remote_path file = remote_join_local_path(from, name.text);
 	const struct remote_path to = remote_join_path(remote, label_format_group(folder, piece).text, name.text);
 	const char *arguments[] = { "copyto", "--no-check-dest", "--", file.text, to.text, NULL };
+	const struct folder source = folder_borrow(from, remote->reason);
 	int result;
 
 	if (remote->rclone == NULL)
-		return put_in_directory(remote, folder, piece, from);
-	result = report_outcome(rclone_run(arguments, NULL, NULL), "upload", to.text);
+		return put_in_directory(remote, folder, piece, &source);
+	result = report_outcome(remote, rclone_run(arguments, NULL, NULL), "upload", to.text);
 	if (result != TOOL_REFUSED || !is_stored(remote, folder, piece))
 		return result;
-	tool_say("an earlier attempt has stored that piece, so the backup continues");
+	tool_add_reason(remote->reason, "an earlier attempt has stored that piece, so the backup continues");
 	return TOOL_DONE;
 }
 
@@ -460,7 +475,7 @@ static int
 delete_in_directory(const struct remote *remote, const char *name)
 {
 	struct folder top;
-	int result = folder_open(&top, NULL, remote->name, 0);
+	int result = folder_open_path(&top, remote->name, 0, remote->reason);
 
 	if (result == TOOL_DONE)
 		result = folder_remove_tree(top.fd, name) == 0 ? folder_flush(&top, ".") : folder_fail(&top, "delete", name);
@@ -481,7 +496,7 @@ remote_delete(const struct remote *remote, const struct label *folder)
 	if (outcome == RCLONE_ABSENT)
 		return confirm_deletion(remote, folder);
 	if (outcome != RCLONE_DONE)
-		return report_outcome(outcome, "delete", path.text);
+		return report_outcome(remote, outcome, "delete", path.text);
 	rclone_run((const char *[]){ "rmdir", "--", path.text, NULL }, NULL, NULL);
 	return TOOL_DONE;
 }

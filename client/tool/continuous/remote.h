@@ -18,6 +18,7 @@ struct remote {
 	const char *rclone;	/* its part REMOTE:PATH; NULL: a directory */
 	const char *const *flags;	/* REMOTE_FLAGS further ones for rclone's listings, or NULL */
 	bool retries;		/* a failed listing; the writer does not, because it has its rounds */
+	struct tool_reason *reason;	/* gets the errors of calls on this remote; nullptr: stderr */
 };
 
 struct remote_path {
@@ -31,6 +32,9 @@ struct remote_path remote_join_local_path(const struct folder *folder, const cha
 
 /* Checks the form of the name, and that rclone is installed. Does not contact the destination. */
 int remote_init(struct remote *remote, const char *name);
+
+/* Returns a copy whose errors go to `reason`. */
+struct remote remote_borrow(const struct remote *remote, struct tool_reason *reason);
 
 /* Returns true for names like host:path and s3://bucket. */
 bool remote_has_host(const char *name);

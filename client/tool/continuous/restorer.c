@@ -91,15 +91,16 @@ list_folders(struct restorer *r)
 
 /* Finds the time of the last point before the piece `number` of the plan's folder, or -1. Replaces the plan. */
 static int
-find_fallback(struct restorer *r, int64_t number, int64_t *time_ms)
+find_fallback(struct restorer *r, int64_t number, int64_t *time_ms, struct tool_reason *reason)
 {
+	const struct remote remote = remote_borrow(&r->remote, reason);
 	struct points_wish earlier = { .at_ms = -1 };
 	int result;
 
 	do {
 		earlier.limit_folder = r->plan.folder.number;
 		earlier.limit_piece = number;
-		result = points_choose(&r->remote, &r->folders, &earlier, &r->plan);
+		result = points_choose(&remote, &r->folders, &earlier, &r->plan);
 		number = r->plan.missing;
 	} while (result == TOOL_DONE && number > 0);
 	*time_ms = -1;
@@ -112,7 +113,7 @@ static int
 report_fallback(struct restorer *r, int64_t number)
 {
 	int64_t time_ms;
-	int result = find_fallback(r, number, &time_ms);
+	int result = find_fallback(r, number, &time_ms, nullptr);
 
 	if (time_ms != -1)
 		tool_say("nothing was restored; for --at, the latest time that works is %s", label_format_time(time_ms).text);
@@ -125,13 +126,12 @@ report_fallback(struct restorer *r, int64_t number)
 static void
 report_failed_piece(struct restorer *r, const struct label *piece)
 {
+	struct tool_reason ignored = {};
 	int64_t time_ms;
 
 	tool_say("nothing was restored, because the piece %s/%s has not arrived; check the destination, and try again",
 	    label_format_group(&r->plan.folder, piece).text, label_format(piece).text);
-	tool_mute(true);
-	find_fallback(r, piece->number, &time_ms);
-	tool_mute(false);
+	find_fallback(r, piece->number, &time_ms, &ignored);
 	if (time_ms != -1)
 		tool_say("if it never arrives, --at %s is the latest time that does not need it; later records are then lost",
 		    label_format_time(time_ms).text);

@@ -1,7 +1,7 @@
 /*
  * What one round must copy: first the consumers' positions, then the durable ends after a flush. So no position is beyond the
- * records. This module turns that into pieces, and does not know the destination. Functions that return int report their
- * errors and return an enum tool_exit.
+ * records. This module turns that into pieces, and does not know the destination. Functions that take a reason return an
+ * enum tool_exit.
  */
 #ifndef CLIENT_ROUND_H
 #define CLIENT_ROUND_H
@@ -21,7 +21,9 @@ struct round {
 	char *notices;			/* lines about what is left out, but does not make the backup late */
 };
 
-int round_begin(struct round *round);
+int round_begin(struct round *round, struct tool_reason *reason);
+/* Returns true if the round could not read a position, broker.ini or clock.steps. */
+bool round_lacks_files(const struct round *round);
 void round_free(struct round *round);
 
 /* The logs of which a folder has a copy. */
@@ -45,12 +47,14 @@ struct round_piece {
 	bool is_full;		/* the round needs another piece */
 	bool must_wait;		/* a log is unavailable or overtaken */
 	bool has_other_log;
+	size_t late_logs;	/* that are unavailable, damaged or replaced */
 	enum label_kind kind;
 	char *lacks;		/* lines about the late partitions and positions */
 	char *missed;		/* lines about records that were removed before the backup got them */
 };
 
 /* Makes the folder's next piece pending, unless there is nothing to send. A failure leaves the state as it was. */
-int round_make_piece(const struct round *round, struct state *state, struct series *series, struct round_piece *piece);
+int round_make_piece(const struct round *round, struct state *state, struct series *series, struct round_piece *piece,
+    struct tool_reason *reason);
 
 #endif

@@ -149,10 +149,10 @@ pack_series(const struct series *s, struct pack *pack)
 	}
 }
 
-int
-state_save(const struct state *state)
+static int
+write_state(const struct state *state, const struct folder *directory)
 {
-	struct pack pack = { .folder = &state->directory, .temporary = STATE_NAME ".tmp" };
+	struct pack pack = { .folder = directory, .temporary = STATE_NAME ".tmp" };
 
 	pack_put(&pack, &(struct pack_entry){ .kind = PACK_WRITER,
 		.numbers = { state_now_ms(state), state->good_wall_ms, state->destination_sum, state->missed_records } });
@@ -166,8 +166,14 @@ state_save(const struct state *state)
 		pack_put(&pack, &(struct pack_entry){ PACK_RETIRED, name.text, strlen(name.text), { r->replaced_ms, r->is_kept } });
 	}
 	if (pack_finish(&pack, STATE_NAME) == -1)
-		return folder_fail(&state->directory, "write", STATE_NAME);
-	return folder_flush(&state->directory, ".");
+		return folder_fail(directory, "write", STATE_NAME);
+	return folder_flush(directory, ".");
+}
+
+int
+state_save(const struct state *state)
+{
+	return write_state(state, &state->directory);
 }
 
 /* The piece's name is flushed first, because a state without its piece means that the upload was confirmed. */
@@ -178,7 +184,7 @@ state_add_piece(struct state *state, struct series *series, struct pack *pack, e
 	const struct label piece = label_create(kind, series->last.number + 1, wall_ms, series->last.random);
 
 	if (pack_finish(pack, label_format(&piece).text) == -1)
-		return folder_fail(&state->directory, "write", pack->temporary);
+		return folder_fail(pack->folder, "write", pack->temporary);
 	series->last = piece;
 	series->last.bytes = pack->bytes;
 	series->digest += state_digest_piece(&series->last);
@@ -186,7 +192,7 @@ state_add_piece(struct state *state, struct series *series, struct pack *pack, e
 	series->is_pending = true;
 	if (series->first_point_ms == -1 && label_is_point(&piece))
 		series->first_point_ms = state_now_ms(state);
-	if (folder_flush(&state->directory, ".") == TOOL_DONE && state_save(state) == TOOL_DONE)
+	if (folder_flush(pack->folder, ".") == TOOL_DONE && write_state(state, pack->folder) == TOOL_DONE)
 		return TOOL_DONE;
 	unlinkat(state->directory.fd, label_format(&piece).text, 0);
 	*series = before;

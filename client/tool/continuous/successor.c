@@ -103,7 +103,8 @@ find_directory_above(const struct remote *remote, char *to, struct remote *above
 		snprintf(to, PATH_MAX, "%.*s/..", (int)end, remote->name);
 	else
 		snprintf(to, PATH_MAX, "%.*s", (int)start, remote->name);
-	*above = (struct remote){ .name = to, .rclone = remote->rclone == NULL ? NULL : to + prefix, .retries = true };
+	*above = (struct remote){ .name = to, .rclone = remote->rclone == NULL ? NULL : to + prefix, .retries = true,
+		.reason = remote->reason };
 	return true;
 }
 
@@ -131,7 +132,8 @@ inspect_neighbour(const char *name, void *context)
 	struct search *s = context;
 	const struct remote_path path = remote_join_path(&s->above, name, "");
 	char text[sizeof(REMOTE_RCLONE_PREFIX) + sizeof(path.text)];
-	const struct remote remote = { .name = text, .rclone = s->above.rclone == NULL ? NULL : path.text, .retries = true };
+	const struct remote remote = { .name = text, .rclone = s->above.rclone == NULL ? NULL : path.text, .retries = true,
+		.reason = s->above.reason };
 	struct labels folders = { 0 };
 	int64_t time_ms = -1;
 	int result;
@@ -203,19 +205,20 @@ refuse_successor(const struct successors *all, const struct remote *remote, cons
 int
 successor_search(struct successors *all, const struct remote *remote, const struct points_plan *plan, const struct folder *parent)
 {
-	struct search s = { .successors = all, .plan = plan, .parent = parent,
+	struct tool_reason ignored = {};	/* a neighbour may be unreadable, or no backup */
+	const struct remote own = remote_borrow(remote, &ignored);
+	const struct folder scratch = folder_borrow(parent, &ignored);
+	struct search s = { .successors = all, .plan = plan, .parent = &scratch,
 		.point_ms = plan->pieces.items[plan->pieces.count - 1].time_ms };
 	struct identities logs = { 0 };
 	char above[PATH_MAX];
 	int result;
 
-	if (!find_directory_above(remote, above, &s.above))
+	if (!find_directory_above(&own, above, &s.above))
 		return TOOL_DONE;
-	tool_mute(true);
 	result = collect_candidates(&s);
 	if (result == TOOL_DONE && all->count > 0)
-		read_identities(&logs, remote, &plan->folder, plan->pieces.items, parent);
-	tool_mute(false);
+		read_identities(&logs, &own, &plan->folder, plan->pieces.items, &scratch);
 	if (result == TOOL_DONE)
 		result = refuse_successor(all, remote, &logs);
 	else

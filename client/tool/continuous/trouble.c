@@ -7,26 +7,25 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/shared/tool.h"
 #include "common/clock.h"
 
 enum { REMINDER_S = 600, LINE_BYTES = 1024, NAP_MS = 100 };
 
 void
-trouble_begin_attempt(struct trouble *trouble)
+trouble_log_reason(struct trouble *trouble, const struct tool_reason *reason)
 {
 	int64_t now_ns = clock_now_ns();
+	bool is_known = trouble->is_on && !tool_stopped() && (now_ns - trouble->reported_ns) / CLOCK_NS_PER_S < REMINDER_S;
 
-	if (trouble->is_on && !tool_stopped() && (now_ns - trouble->reported_ns) / CLOCK_NS_PER_S < REMINDER_S)
-		tool_mute(true);
-	else
-		trouble->reported_ns = now_ns;
+	if (reason->bytes == 0 || is_known)
+		return;
+	tool_say_reason(reason);
+	trouble->reported_ns = now_ns;
 }
 
 int
 trouble_end_attempt(struct trouble *trouble, int result)
 {
-	tool_mute(false);
 	if (result == TOOL_DONE && trouble->is_on)
 		tool_say("%s is available again, after %" PRId64 " s", trouble->subject,
 		    (clock_now_ns() - trouble->began_ns) / CLOCK_NS_PER_S);

@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "client/shared/tool.h"
+
 struct trouble {
 	const char *subject;	/* such as "the broker" */
 	bool is_on;
@@ -12,10 +14,11 @@ struct trouble {
 };
 
 /*
- * Put these around an attempt that reports its own errors. During an outage they mute it, except once in ten minutes and after
- * a signal to stop. `result` is an enum tool_exit, and is returned.
+ * Logs why an attempt has failed. During an outage it does so only once in ten minutes, and after a signal to stop. Call it before
+ * trouble_end_attempt.
  */
-void trouble_begin_attempt(struct trouble *trouble);
+void trouble_log_reason(struct trouble *trouble, const struct tool_reason *reason);
+/* Begins or ends the outage. `result` is an enum tool_exit, and is returned. */
 int trouble_end_attempt(struct trouble *trouble, int result);
 
 /* Sleeps before a retry. A signal does not shorten that. */

@@ -249,39 +249,41 @@ note_failure(struct upload *u, int result, enum upload_phase phase)
 
 /* A wrong or missing destination is reported at once. One that has worked until now may only list its first folder late. */
 static int
-inspect_destination(struct upload *u, struct audit *audit, enum audit_scope scope)
+inspect_destination(struct upload *u, struct audit *audit, enum audit_scope scope, struct tool_reason *reason)
 {
+	const struct remote remote = remote_borrow(&u->remote, reason);
 	int result;
 
 	if (scope == AUDIT_RECENT) {
-		result = audit_compare_pieces(audit, u->state, &u->remote, scope);
-		return result == TOOL_DONE && !audit->has_own ? audit_compare_folders(audit, u->state, &u->remote) : result;
+		result = audit_compare_pieces(audit, u->state, &remote, scope);
+		return result == TOOL_DONE && !audit->has_own ? audit_compare_folders(audit, u->state, &remote) : result;
 	}
 	u->config_ns = rclone_date_config();
-	result = audit_compare_folders(audit, u->state, &u->remote);
+	result = audit_compare_folders(audit, u->state, &remote);
 	if (result != TOOL_DONE || find_refusal(u, audit) != NULL || (is_unchecked(u) && has_vanished(u, audit)))
 		return result;
-	return audit_compare_pieces(audit, u->state, &u->remote, scope);
+	return audit_compare_pieces(audit, u->state, &remote, scope);
 }
 
 static int
 audit_destination(struct upload *u, enum audit_scope scope)
 {
 	struct audit audit = { .checks_last_piece = u->phase == UPLOAD_STARTING || may_have_new_password(u) };
+	struct tool_reason reason = {};
 	const char *refusal;
 	bool is_away;
 	int result;
 
 	if (scope == AUDIT_NOTHING)
 		return TOOL_DONE;
-	trouble_begin_attempt(&u->outage);
-	result = inspect_destination(u, &audit, scope);
+	result = inspect_destination(u, &audit, scope, &reason);
 	refusal = result == TOOL_DONE ? find_refusal(u, &audit) : NULL;
 	is_away = result == TOOL_DONE && refusal == NULL && has_vanished(u, &audit);
 	if (is_away)
-		tool_say("%s has no folder of this backup; mount its disk%s. If the backup is lost, begin again with a new --state",
+		tool_add_reason(&reason,
+		    "%s has no folder of this backup; mount its disk%s. If the backup is lost, begin again with a new --state",
 		    u->remote.name, u->remote.rclone != NULL ? ", or check rclone's password" : "");
-	tool_mute(false);
+	trouble_log_reason(&u->outage, &reason);
 	if (refusal != NULL)
 		result = report_refusal(u, &audit, refusal);
 	else if (result == TOOL_DONE && has_other_password(&audit))
@@ -311,12 +313,13 @@ adapt_size(struct upload *u, int64_t bytes, int64_t elapsed_ms)
 static int
 send_piece(struct upload *u, struct series *series)
 {
+	struct tool_reason reason = {};
+	const struct remote remote = remote_borrow(&u->remote, &reason);
 	int64_t began_ms = state_now_ms(u->state);
 	int result;
 
-	trouble_begin_attempt(&u->outage);
-	result = remote_put(&u->remote, &series->folder, &series->last, &u->state->directory);
-	tool_mute(false);
+	result = remote_put(&remote, &series->folder, &series->last, &u->state->directory);
+	trouble_log_reason(&u->outage, &reason);
 	/* A directory also refuses a piece if its folder is lost, which only an audit finds. */
 	if (result != TOOL_DONE)
 		return note_failure(u, result, u->remote.rclone == NULL ? UPLOAD_BLOCKED : UPLOAD_CHECKED);

@@ -86,12 +86,11 @@ static enum watch_state
 ask_readiness(const struct options *options)
 {
 	struct control_answer answer = { 0 };
+	struct tool_reason ignored = {};
 	enum watch_state state;
 	int result;
 
-	tool_mute(true);
-	result = control_ask(options, "GET", "/readyz", false, &answer);
-	tool_mute(false);
+	result = control_request(options, "GET", "/readyz", false, &answer, &ignored);
 	if (result == TOOL_TIMEOUT || answer.status == HTTP_UNAVAILABLE)
 		state = WATCH_CHANGING;
 	else if (result == TOOL_DONE)
@@ -197,6 +196,7 @@ watch_notice_start(struct watch *watch)
 {
 	struct source source = { 0 };
 	struct folder data = { .fd = -1 };
+	struct tool_reason ignored = {};
 	struct stat st;
 
 	if (stat(watch->options->control, &st) == -1 || file_modified_ns(&st) == watch->socket_ns)
@@ -204,26 +204,24 @@ watch_notice_start(struct watch *watch)
 	if (ask_readiness(watch->options) != WATCH_READY)
 		return false;
 	watch->socket_ns = file_modified_ns(&st);
-	tool_mute(true);
-	if (source_ask(&source, watch->options) == TOOL_DONE)
-		note_answer(watch, &source, source_open_data(&source, &data) == TOOL_DONE);
-	tool_mute(false);
+	if (source_ask(&source, watch->options, &ignored) == TOOL_DONE)
+		note_answer(watch, &source, source_open_data(&source, &data, &ignored) == TOOL_DONE);
 	folder_close(&data);
 	source_free(&source);
 	return true;
 }
 
 int
-watch_find_ends(struct watch *watch, struct source *source, struct folder *data)
+watch_find_ends(struct watch *watch, struct source *source, struct folder *data, struct tool_reason *reason)
 {
 	int result;
 
 	if (!control_is_listening(watch->options) && take_stop(watch, source))
-		return source_open_data(source, data);
-	result = source_flush(source, watch->options);
+		return source_open_data(source, data, reason);
+	result = source_flush(source, watch->options, reason);
 	if (result != TOOL_DONE)
 		return result;
-	result = source_open_data(source, data);
+	result = source_open_data(source, data, reason);
 	note_answer(watch, source, result == TOOL_DONE);
 	return result;
 }

@@ -51,8 +51,8 @@ bool watch_notice_start(struct watch *watch);
 void watch_explain(const struct watch *watch, enum watch_state state);
 bool watch_is_same_sight(const struct watch_sight *a, const struct watch_sight *b);
 
-/* Like source_flush and source_open_data, or with the ends of a clean stop. Reports its errors and returns an enum tool_exit. */
-int watch_find_ends(struct watch *watch, struct source *source, struct folder *data);
+/* Like source_flush and source_open_data, or with the ends of a clean stop. Returns an enum tool_exit. */
+int watch_find_ends(struct watch *watch, struct source *source, struct folder *data, struct tool_reason *reason);
 
 bool watch_has_answer(const struct watch *watch);
 /* Returns true from the first ends of a clean stop until a broker answers. */

@@ -79,6 +79,8 @@ struct writer {
 	int64_t gone_folder;		/* the number of the last one that was logged for a log that is gone */
 	int64_t shrunk_folder;		/* the number of the last one that had too many partitions of a topic */
 	char *lacks, *next_lacks, *notices;	/* the lines that were logged last */
+	size_t late_logs;		/* in the leading folder's last round */
+	bool is_next_late;		/* the next folder lacks records or files */
 	bool cannot_read_data;		/* the broker answers, but the writer cannot open its directory */
 	bool next_has_waited;
 };
@@ -114,27 +116,19 @@ has_extra_partitions(const struct writer *w)
 
 /* ---- reports for the broker ---- */
 
-static bool
-has_text(const char *text)
-{
-	return text != NULL && text[0] != '\0';
-}
-
 static struct bulletin
 list_problems(const struct writer *w)
 {
 	const struct series *current = &w->state.current;
-	bool has_file_lacks = has_text(w->round.lacks);
-	bool has_log_lacks = has_text(w->lacks) && (!has_file_lacks || strcmp(w->lacks, w->round.lacks) != 0);
 	struct bulletin bulletin = { .age_ms = -1, .problems = {
 		[BACKUP_STATE_DISK] = w->disk.is_on,
 		[BACKUP_DATA_DIR] = w->cannot_read_data,
-		[BACKUP_PARTITION] = has_log_lacks && !current->is_kept,
-		[BACKUP_FILES] = has_file_lacks,
+		[BACKUP_PARTITION] = w->late_logs > 0 && !current->is_kept,
+		[BACKUP_FILES] = round_lacks_files(&w->round),
 		[BACKUP_RIVAL] = w->upload.has_rival,
 		[BACKUP_NEW_COPY] = current->is_broken || current->is_kept || has_extra_partitions(w),
 		[BACKUP_UNREADABLE] = w->upload.is_unreadable,
-		[BACKUP_FOLDER_WAITS] = w->state.next.folder.number > 0 && has_text(w->next_lacks),
+		[BACKUP_FOLDER_WAITS] = w->state.next.folder.number > 0 && w->is_next_late,
 	} };
 
 	bulletin.problems[w->upload.cause] |= w->upload.outage.is_on;
@@ -188,12 +182,12 @@ note_waiting(struct writer *w, bool must_wait)
 static int
 send_piece(struct writer *w, struct series *series, struct round_piece *piece)
 {
+	struct tool_reason reason = {};
 	int result;
 
 	piece->limit_bytes = w->upload.piece_bytes;
-	trouble_begin_attempt(&w->disk);
-	result = round_make_piece(&w->round, &w->state, series, piece);
-	tool_mute(false);
+	result = round_make_piece(&w->round, &w->state, series, piece, &reason);
+	trouble_log_reason(&w->disk, &reason);
 	if (result == TOOL_DONE)
 		trouble_log_lines("", piece->missed, NULL);
 	free(piece->missed);
@@ -215,6 +209,7 @@ begin_next(struct writer *w)
 	w->next_pause_end_ms = 0;
 	free(w->next_lacks);
 	w->next_lacks = NULL;
+	w->is_next_late = false;
 	tool_say("beginning a full copy in the new folder %s", label_format(&w->state.next.folder).text);
 }
 
@@ -244,6 +239,7 @@ advance_next(struct writer *w)
 		state_retire(&w->state, &w->state.next);
 	} else if (is_sent && !piece.is_full) {
 		w->next_has_waited = piece.must_wait;
+		w->is_next_late = piece.late_logs > 0 || round_lacks_files(&w->round);
 		trouble_log_changes("the new folder waits, and the current one stays: ", piece.lacks, &w->next_lacks);
 		if (piece.kind == LABEL_PART && !(piece.must_wait && piece.is_patient))
 			w->next_pause_end_ms = read_clock(w) + (int64_t)DAMAGE_PAUSE_ROUNDS * w->options->every_ms;
@@ -313,6 +309,7 @@ check_logs(struct writer *w)
 	}
 	if (is_unknown && read_clock(w) < w->patience_end_ms) {
 		note_waiting(w, true);
+		w->late_logs = census.unavailable;
 		trouble_log_changes("late: ", "the partitions are closed or unreadable, or their last records are only in a "
 		    "worker journal; see logbroker status\n", &w->lacks);
 		return TOOL_BUSY;
@@ -354,16 +351,20 @@ must_skip_round(const struct writer *w)
 static int
 begin_round(struct writer *w)
 {
+	struct tool_reason reason = {};
+	bool is_from_markers;
 	int result;
 
 	if (must_skip_round(w))
 		return TOOL_UNREACHABLE;
-	trouble_begin_attempt(&w->broker);
-	result = round_begin(&w->round);
+	result = round_begin(&w->round, &reason);
+	trouble_log_reason(&w->broker, &reason);
 	w->cannot_read_data = result == TOOL_INTERNAL;
-	if (result == TOOL_DONE && watch_has_stop(&w->round.watch)) {
-		tool_mute(false);	/* a round from markers does not end the broker's outage */
-	} else if (result == TOOL_USAGE || trouble_end_attempt(&w->broker, result) != TOOL_DONE) {
+	/* A round from markers does not end the broker's outage. */
+	is_from_markers = result == TOOL_DONE && watch_has_stop(&w->round.watch);
+	if (!is_from_markers && result != TOOL_USAGE)
+		trouble_end_attempt(&w->broker, result);
+	if (result != TOOL_DONE) {
 		note_waiting(w, false);
 		return result;
 	}
@@ -419,6 +420,7 @@ advance_leader(struct writer *w, bool *has_more)
 	*has_more = result == TOOL_DONE && piece.is_full && find_leader(w)->folder.number > 0;
 	if (result == TOOL_DONE && !piece.is_full) {
 		note_waiting(w, piece.must_wait);
+		w->late_logs = piece.late_logs;
 		trouble_log_changes("late: ", piece.lacks, &w->lacks);
 		/* A round whose piece an audit has dropped is repeated. */
 		if (find_stage(w) == AFTER_STOP && !w->state.current.is_broken)

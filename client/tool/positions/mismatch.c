@@ -86,10 +86,9 @@ mismatch_report_fingerprints(struct checkpoint *checkpoint, const struct lb_topi
 {
 	struct lb_connection_options how = lb_connection_defaults();
 	struct lb_connection *connection = NULL;
+	struct tool_reason ignored = {};	/* A user who reports the lag may be unable to read that file. */
 
-	tool_mute(true);	/* A user who reports the lag may be unable to read that file. */
-	checkpoint_read_fingerprints(checkpoint);
-	tool_mute(false);
+	checkpoint_read_fingerprints(checkpoint, &ignored);
 	for (int32_t i = 0; i < checkpoint->count && i < topic->partition_count; i++) {
 		const struct checkpoint_position *position = &checkpoint->positions[i];
 		bool differs;

@@ -38,7 +38,7 @@ read_positions(struct saved *saved, int (*read_file)(struct checkpoint *, const 
 		return follower_decode(positions, saved->options);
 	}
 	if (strcmp(positions->topic, topic) == 0)
-		return checkpoint_read_fingerprints(positions);
+		return checkpoint_read_fingerprints(positions, nullptr);
 	tool_say("%s belongs to the topic %s, not to %s; check the path and the topic", path, positions->topic, topic);
 	return TOOL_USAGE;
 }
