@@ -3,6 +3,8 @@
  *
  *   "lbbackup1 " | that time, in ms since the epoch | " " | the time between two rounds, in ms | "\n"
  *
+ * Before the first complete round, the line begins with "lbbackup0 ", and has the time of the first report.
+ *
  * Both numbers have 19 digits, so a save overwrites the file in place and needs no space. It is not flushed: after a power cut,
  * the backup only looks older until its next report.
  */
@@ -28,7 +30,7 @@ struct backup_file {
 /* Gives `backup` the saved age, if the file is valid. */
 void backup_file_load(struct backup_file *file, struct backup *backup, int64_t max_age_ms);
 
-/* Saves the first complete round, and then one every few minutes. A thread writes, so the loop does not wait for the disk. */
+/* Saves the first report, the first complete round, and then one every few minutes. A thread writes the file. */
 void backup_file_update(struct backup_file *file, const struct backup *backup, int64_t max_age_ms);
 
 /* Saves the last complete round, and waits for that. */

@@ -12,12 +12,14 @@ expect_answer(const char *line, int status, const char *text)
 	web_close(&web);
 }
 
-START_TEST(a_backup_that_never_ran_is_late_but_the_broker_is_healthy)
+START_TEST(a_backup_that_never_ran_fails_the_check_but_the_broker_serves)
 {
 	broker_start(&broker, &(struct broker_config){ .broker = "max_backup_age = 1s\n" });
 	admin_wait_page(&broker, "/status.json", "\"age_known\":false,\"max_age_seconds\":1.000000,\"overdue\":true");
 	admin_run(&broker, "logbroker status >status; grep '^backup  *no report' status; grep '^NOTICE.*max_backup_age' status");
-	admin_run(&broker, "logbroker status --check");
+	admin_run(&broker, "logbroker status --check >out || status=$?; test $status = 3; grep 'max_backup_age = off' out");
+	admin_run(&broker, "logbroker status --serving");
+	admin_wait_page(&broker, "/healthz", "ok\n");
 	session_end();
 }
 END_TEST
@@ -112,7 +114,7 @@ main(void)
 	Suite *suite = suite_create("backup_age");
 	TCase *tests = unit_add_case(suite, "backup_age", 120);
 
-	tcase_add_test(tests, a_backup_that_never_ran_is_late_but_the_broker_is_healthy);
+	tcase_add_test(tests, a_backup_that_never_ran_fails_the_check_but_the_broker_serves);
 	tcase_add_test(tests, a_reload_sets_and_removes_the_limit_and_keeps_the_age);
 	tcase_add_test(tests, the_progress_of_a_large_copy_lasts_until_the_next_report);
 	tcase_add_test(tests, each_report_replaces_the_problems_and_the_broker_stays_healthy);

@@ -247,6 +247,8 @@ START_TEST(status_check)
 	ck_assert(broker_wait_metric(&broker, "logbroker_worker_up", "worker=\"1\"", 0, SOON_MS));
 	tool("status --check", 3);
 	expect_out("worker 1: ");
+	tool("status --serving", 3);
+	expect_out("worker 1: ");
 	tool("status", 0);
 	expect_out("NOT WELL     worker 1: ");
 	tool("status --check -o json", 3);
@@ -444,6 +446,7 @@ START_TEST(exit_2_wrong_usage)
 		{ "restart-worker", "the number of one worker, or --all" }, { "restart-worker --all 0", "the number of one worker, or --all" },
 		{ "restart-worker 0 1", "usage: " }, { "restart-worker x", "'x' is not a worker's number" },
 		{ "restart-worker 1234567890", "is not a worker's number" }, { "status --watch --check", "choose one" },
+		{ "status --watch --serving", "choose one" }, { "status --check --serving", "choose one" },
 		{ "status 0", "usage: " }, { "reload now", "usage: " }, { "-b localhost:1 status", "--control PATH instead of -b" },
 		{ "--control /x ping", "--control is for " }, { "status --all", "no option '--all'" }, { "--control= status", "--control" },
 	};

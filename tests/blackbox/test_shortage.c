@@ -35,6 +35,15 @@ expect_shortage(const char *resource)
 }
 
 static void
+expect_only_the_check_to_fail(void)
+{
+	admin_run(&broker, "logbroker status --check >out || status=$?; test $status = 3; grep '^writes refused in 1 ' out");
+	admin_run(&broker, "logbroker status --serving");
+	admin_wait_page(&broker, "/healthz", "ok\n");
+	admin_wait_page(&broker, "/readyz", "ready\n");
+}
+
+static void
 expect_cleared_and_stop(void)
 {
 	admin_wait_page(&broker, "/status.json", "\"writes_refused\":null");
@@ -67,8 +76,9 @@ START_TEST(a_full_disk_is_shown_until_room_is_made)
 	admin_run(&broker, "logbroker restart-worker 0");
 	admin_wait_unit(manager, "; writes refused: ");
 	expect_shortage(disks[_i].resource);
+	expect_only_the_check_to_fail();
 	ck_assert_int_eq(broker_count_log(&broker, "no inodes left") > 0, strcmp(disks[_i].resource, "inodes") == 0);
-	admin_run(&broker, "rm data/fill*");
+	admin_run(&broker, "rm data/fill*; until logbroker status --check; do sleep 0.05; done");
 	expect_cleared_and_stop();
 	close(manager);
 }

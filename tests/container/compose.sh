@@ -487,14 +487,67 @@ the_containers_restart_in_any_order() {
 	[ "$(count_repeats)" = "$repeats" ]
 }
 
-an_overdue_backup_is_unhealthy() {
+# check_reports PATTERN: status --check prints this line.
+check_reports() {
+	engine exec logbroker-broker-1 logbroker status --check | grep -- "$1"
+}
+
+# The broker also passes the image's own health check, which compose.yaml replaces.
+services_stay_up() {
+	local service
+	await is_healthy broker
+	engine exec logbroker-broker-1 logbroker status --serving
+	for service in broker backup consumer; do
+		[ "$(inspect $service '{{.State.Status}} {{.RestartCount}}')" = 'running 0' ]
+	done
+}
+
+an_overdue_backup_is_unhealthy_and_the_services_stay_up() {
+	enter_copy late
+	docker compose up -d
+	await has_point
 	sed -i 's/^max_backup_age = .*/max_backup_age = 1s/' conf/broker.ini
 	docker compose exec -T broker logbroker reload
 	await is_unhealthy backup
-	is_healthy broker
+	await check_reports '^backup: overdue'
+	services_stay_up
+	docker compose down
+	docker compose up -d
+	await check_reports '^backup: overdue'
+	services_stay_up
+	ledger_holds
 	cp "$top/etc/compose/conf/broker.ini" conf
 	docker compose exec -T broker logbroker reload
 	await is_healthy backup
+	docker compose down -v
+	clear_ledger
+}
+
+refuses_a_large_record() {
+	head -c 500000 /dev/zero | tr '\0' x | fails curl -fsS -d @- $gateway/topics/events
+	check_reports '^writes refused'
+}
+
+the_services_stay_up_and_start_again_on_a_full_disk() {
+	enter_copy full
+	mount -m -t tmpfs -o size=4m small "$work/small"
+	echo "volumes: {records: {driver_opts: {type: none, o: bind, device: '$work/small'}}}" >compose.override.yaml
+	docker compose up -d
+	all_is_well
+	fails cp /dev/zero "$work/small/fill"
+	refuses_a_large_record
+	services_stay_up
+	docker compose down
+	docker compose up -d
+	await read_topic
+	refuses_a_large_record
+	services_stay_up
+	rm "$work/small/fill"
+	await check_reports '^ok$'
+	all_is_well
+	docker compose down -v
+	umount "$work/small"
+	clear_ledger
 }
 
 has_repeated() {
@@ -705,7 +758,7 @@ the_image_runs_and_backs_up_as_the_owner_of_a_directory() {
 
 a_new_volume_works_for_any_user_in_group_0() {
 	engine run -d --name any --user 12345:0 logbroker
-	await engine exec any logbroker status --check
+	await engine exec any logbroker status --serving
 	engine rm -fv any
 }
 
@@ -716,7 +769,7 @@ rclone_leaves_a_new_volume_empty() {
 the_default_target_is_small() {
 	fails engine run --rm logbroker sh -c 'command -v rclone'
 	engine image inspect --format '{{.Config.Cmd}}' logbroker | grep logsupervisor
-	engine image inspect logbroker | tr -d ' \n' | grep -qF '"Test":["CMD","logbroker","status","--check"'
+	engine image inspect logbroker | tr -d ' \n' | grep -qF '"Test":["CMD","logbroker","status","--serving"'
 }
 
 remove_all() {
@@ -750,6 +803,8 @@ check_all() {
 	check the_owner_can_remove_the_folder
 	check a_clone_with_umask_027_works
 	check a_first_start_without_a_broker_does_not_use_up_the_name
+	check an_overdue_backup_is_unhealthy_and_the_services_stay_up
+	check the_services_stay_up_and_start_again_on_a_full_disk
 	check the_folder_of_1_13_0_works_and_takes_the_new_files
 
 	check a_copy_of_the_folder_runs_a_python_consumer
@@ -767,7 +822,6 @@ check_all() {
 	check the_name_is_never_changed_and_broker_ini_differs
 	check the_guard_misses_no_backup_after_an_edit_of_the_env_file
 	check the_containers_restart_in_any_order
-	check an_overdue_backup_is_unhealthy
 	check seek_and_repair_work
 	check the_drill_restores_each_record /backup/
 	check a_python_consumer_reads_a_new_topic_and_survives_the_way_back

@@ -477,6 +477,63 @@ a_rollout_keeps_the_records_with_a_week_of_pieces() {
 	all_is_well
 }
 
+# check_reports PATTERN: status --check prints this line.
+check_reports() {
+	{ in_broker logbroker status --check </dev/null || true; } | grep -- "$1"
+}
+
+# count_passed_probes TYPE
+count_passed_probes() {
+	kubectl get --raw /api/v1/nodes/node/proxy/metrics/probes | grep "^prober_probe_total.*namespace=\"$namespace\"" |
+	    awk -v type="probe_type=\"$1\"" '$0 ~ type && /result="successful"/ { sum += $NF } END { print sum + 0 }'
+}
+
+# has_passed_probes TYPE COUNT
+has_passed_probes() {
+	[ "$(count_passed_probes "$1")" -ge "$2" ]
+}
+
+# stays_up_with PATTERN: the probes pass while status --check reports this fault.
+stays_up_with() {
+	local type
+	await check_reports "$1"
+	for type in Liveness Readiness; do
+		await has_passed_probes "$type" $(($(count_passed_probes "$type") + 1))
+	done
+	check_reports "$1"
+	is_ready
+	[ "$(inspect broker restartCount) $(inspect backup restartCount)" = '0 0' ]
+}
+
+the_pod_stays_up_and_starts_again_on_a_full_disk() {
+	local fill
+	fill=$(locate data-logbroker-0)/fill
+	fails fallocate -l 11G "$fill"
+	stays_up_with '^writes refused'
+	kubectl delete pod logbroker-0
+	stays_up_with '^writes refused'
+	in_broker logbroker consume -n 1 events </dev/null | grep .
+	rm "$fill"
+	all_is_well
+	await check_reports '^ok$'
+}
+
+the_pod_stays_up_with_an_overdue_backup() {
+	set_store away
+	sed -i 's/max_backup_age = .*/max_backup_age = 1s/' logbroker.yaml
+	follow dry-run
+	await_rollout
+	stays_up_with '^backup: overdue'
+	ledger_holds
+	set_store back
+}
+
+group_faults() {
+	check the_pod_starts_on_new_volumes
+	check the_pod_stays_up_and_starts_again_on_a_full_disk
+	check the_pod_stays_up_with_an_overdue_backup
+}
+
 group_mishaps() {
 	check the_pod_starts_on_new_volumes
 	check the_backup_completes_its_last_round_after_the_broker_has_stopped
@@ -569,7 +626,7 @@ ctr images import "$directory/images.tar" || exit
 if [ $# -gt 1 ]; then
 	run_groups "${@:2}"
 else
-	run_groups mishaps page upgrade
+	run_groups mishaps page upgrade faults
 	# The other groups would lengthen the times.
 	run_groups outage
 fi

@@ -161,6 +161,34 @@ the_broker_runs_as_process_1_of_a_read_only_image() {
 	start_broker as_process_1 && grep 'ready: .* pid=1$' "$work/log"
 }
 
+# check_reports PATTERN: status --check fails with this line.
+check_reports() {
+	local output deadline=$((SECONDS + 120))
+	while output=$(inside logbroker status --check) || ! grep "$1" <<<"$output"; do
+		[ $SECONDS -lt $deadline ] || return
+		sleep 0.1
+	done
+}
+
+a_full_disk_refuses_writes() {
+	mount -m -t tmpfs -o size=4m,uid=9092,mode=770 small "$work/small" || return
+	mounts=(-v "$work/small:$data")
+	start_broker inside && curl -fsS -d kept $address:9094/topics/events || return
+	cat /dev/zero >"$work/small/fill"
+	head -c 500000 /dev/zero | tr '\0' x >"$work/large"
+	! curl -fsS -d "@$work/large" $address:9094/topics/events && check_reports '^writes refused'
+}
+
+a_new_container_serves_the_full_disk() {
+	start_broker inside && expect kept inside logbroker -b $address:9092 consume events
+}
+
+a_backup_is_overdue() {
+	printf '[broker]\nmax_backup_age = 1s\n[topics]\nevents = 1\norders = 1\n' >"$work/conf/broker.ini"
+	mounts=(-v "$work/records:$data" -v "$work/conf:/etc/logbroker:ro")
+	start_broker inside && check_reports '^backup: overdue'
+}
+
 a_container_for_tests_has_the_given_topics() {
 	local mounts=() command=(logsupervisor --dev --gateway 0.0.0.0:9094 orders=4 clicks)
 	start_broker inside && curl -fsS -d five $address:9094/topics/orders/3 &&
@@ -206,6 +234,17 @@ check the_backup_restores_into_a_new_volume
 check a_second_container_writes_a_continuous_backup
 check sigterm_stops_the_broker_with_exit_0
 check the_continuous_backup_restores_into_a_new_volume
+check sigterm_stops_the_broker_with_exit_0
+
+check a_full_disk_refuses_writes
+check the_health_check_passes
+check sigterm_stops_the_broker_with_exit_0
+check a_new_container_serves_the_full_disk
+check the_health_check_passes
+check sigterm_stops_the_broker_with_exit_0
+
+check a_backup_is_overdue
+check the_health_check_passes
 check sigterm_stops_the_broker_with_exit_0
 
 check a_container_for_tests_has_the_given_topics

@@ -35,9 +35,11 @@ a_dead_backup_is_overdue_after_a_restart() {
 	exits 0 status
 	grep -q '^backup  *10d 0h old; no report' out
 	grep -q '^NOTICE  *no complete backup' out
-	exits 0 status --check
+	exits 3 status --check
+	exits 0 status --serving
 	back_up
 	status_has '"overdue":false'
+	exits 0 status --check
 }
 
 rare_rounds_raise_the_limit() {
@@ -49,13 +51,24 @@ rare_rounds_raise_the_limit() {
 	status_has '"max_age_seconds":21600\.'
 }
 
-a_first_copy_has_no_limit() {
+# The argument ends the broker.
+a_backup_that_never_completes_is_overdue() {
+	shift_clock $((-10 * day))
 	start_broker
 	report 'copied_bytes=1&total_bytes=2'
-	status_has '"max_age_seconds":null'
+	status_has '"age_known":false,"max_age_seconds":3600\.0*,"overdue":false'
+	"$1"
+	shift_clock 0
+	start_broker
+	report 'copied_bytes=1&total_bytes=2'
+	status_has '"age_known":false,[^}]*"overdue":true'
+	exits 3 status --check
+	grep -q 'max_backup_age = off' out
+	back_up
+	exits 0 status --check
 	stop_broker
 	start_broker
-	status_has '"backup":null'
+	status_has '"age_known":true,[^}]*"overdue":false'
 }
 
 a_stop_saves_the_last_round() {
@@ -96,7 +109,8 @@ a_damaged_or_unwritable_file_stops_no_broker() {
 check a_dead_backup_is_overdue_after_a_restart stop_broker
 check a_dead_backup_is_overdue_after_a_restart crash_broker
 check rare_rounds_raise_the_limit
-check a_first_copy_has_no_limit
+check a_backup_that_never_completes_is_overdue stop_broker
+check a_backup_that_never_completes_is_overdue crash_broker
 check a_stop_saves_the_last_round
 check off_forgets_the_backup
 check a_damaged_or_unwritable_file_stops_no_broker

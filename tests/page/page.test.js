@@ -219,7 +219,7 @@ describe("the live page", { concurrency: 6 }, () => {
 	it("warns of a backup that never ran, and shows its first copy", async (test) => {
 		const broker = await Broker.create(test, "events = 1", "max_backup_age = 1s");
 		await withPage(broker.url, PHONE, async (page) => {
-			await see(page, "#health.warning", "the backup has not succeeded since the broker started");
+			await see(page, "#health.warning", "the backup has made no first copy in");
 			await see(page, "#backup-age", "No report");
 			await broker.reportBackup(`copied_bytes=${3 * 2 ** 30}&total_bytes=${12 * 2 ** 30}`);
 			await see(page, "#backup", /Not complete yet\s*Copied 3 GiB of 12 GiB/);

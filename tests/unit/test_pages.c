@@ -282,13 +282,15 @@ static const struct backup_row {
 	bool is_overdue;
 	const char *text, *metric, *json;
 } backups[] = {
-	{ 50000, 0, { { 0 } }, false, "no report since the broker started 50s ago", "backup_age_seconds 50.000",
+	{ 50000, 0, { { 0 } }, false, "no report since the broker started; not complete after 50s", "backup_age_seconds 50.000",
 	    "\"backup\":{\"age_seconds\":50.000000,\"age_known\":false,\"max_age_seconds\":50.000000,\"overdue\":false,"
 	    "\"report_age_seconds\":null,\"copied_bytes\":null,\"total_bytes\":null,\"problems\":[]}," },
 	{ 49999, 0, { { 0 } }, true, "no report since", "backup_max_age_seconds 49.999", "\"overdue\":true" },
 	{ 0, 1, { REPORT(-1, -1, -1) }, false, "not complete yet; last report 20s ago", "backup_age_known 0",
 	    "\"max_age_seconds\":null" },
-	{ 30000, 1, { REPORT(-1, 1024, 4096) }, true, "not complete yet; copied 1.0 KiB of 4.0 KiB;", "backup_copied_bytes 1024",
+	{ 20000, 2, { REPORT(-1, -1, -1), REPORT(-1, -1, -1) }, false, "not complete yet", "backup_age_seconds 20.000",
+	    "\"age_known\":false" },
+	{ 19999, 1, { REPORT(-1, 1024, 4096) }, true, "not complete yet; copied 1.0 KiB of 4.0 KiB;", "backup_copied_bytes 1024",
 	    "\"copied_bytes\":1024,\"total_bytes\":4096" },
 	{ 0, 1, { REPORT(0, 0, 7) }, false, "20s old; copied 0 B of 7 B;", "backup_copy_size_bytes 7", "\"age_known\":true" },
 	{ 30000, 2, { REPORT(-1, 1, 2), REPORT(1500, -1, -1) }, false, "11s old; last report 10s ago", "backup_age_known 1",
@@ -298,6 +300,12 @@ static const struct backup_row {
 	{ 0, 2, { REPORT(0, -1, -1), REPORT(BACKUP_AGE_MAX_MS, -1, -1) }, false, "36500d 0h old",
 	    "backup_age_seconds 3153600010.000", "\"age_seconds\":3153600010.000000" },
 };
+
+static int
+check_all_faults(const struct pages_view *shown, struct evbuffer *to)
+{
+	return pages_check(shown, PAGES_ALL_FAULTS, 0, to);
+}
 
 START_TEST(the_backup_is_shown_as_reported_and_never_fails_health)
 {
@@ -320,6 +328,7 @@ START_TEST(the_backup_is_shown_as_reported_and_never_fails_health)
 	ck_assert_int_eq(strstr(metrics, "backup_copied") != NULL, strstr(row->text, "copied") != NULL);
 	ck_assert_ptr_nonnull(strstr(json, row->json));
 	free(render(pages_health, 200));
+	free(render(check_all_faults, row->is_overdue ? 503 : 200));
 	free(text);
 	free(metrics);
 	free(json);
@@ -465,12 +474,12 @@ START_TEST(bug_L1_a_check_wants_a_sign_of_life)
 	boards[1].worker->heartbeat_ns = asked_ns - 1;
 	free(render(pages_health, 200));
 	ck_assert(!pages_alive(&view, asked_ns));
-	ck_assert_int_eq(pages_check(&view, asked_ns, buffer), 503);
+	ck_assert_int_eq(pages_check(&view, PAGES_SERVING, asked_ns, buffer), 503);
 	ck_assert_int_eq(evbuffer_search(buffer, "worker 1: gives no sign of life for 2 s\n", 40, NULL).pos, 0);
 	boards[1].worker->heartbeat_ns = asked_ns;
 	ck_assert(pages_alive(&view, asked_ns));
 	evbuffer_drain(buffer, evbuffer_get_length(buffer));
-	ck_assert_int_eq(pages_check(&view, asked_ns, buffer), 200);
+	ck_assert_int_eq(pages_check(&view, PAGES_SERVING, asked_ns, buffer), 200);
 	/* One that does not serve need not show that it lives: its own line says how it is. */
 	workers[1].state = RESTART_WAITING;
 	boards[1].worker->heartbeat_ns = 0;

@@ -5,7 +5,7 @@ import * as format from "./format.js";
 /** @import {Backup} from "./api.js" */
 
 /**
- * An unknown age counts from the broker's start, so it is not shown as an age.
+ * An unknown age counts from the first report or the broker's start, so it is not shown as an age.
  * @param {Backup} backup
  */
 function describeAge(backup) {
@@ -20,13 +20,11 @@ function* listNotes(backup) {
 		yield `Copied ${format.bytes(backup.copied_bytes)} of ${format.bytes(backup.total_bytes)}.`;
 	if (backup.report_age_seconds !== null)
 		yield `The last report came ${format.duration(backup.report_age_seconds)} ago.`;
-	else if (backup.age_known)
-		yield "It has not reported since the broker started.";
 	else
-		yield `The broker started ${format.duration(backup.age_seconds)} ago.`;
+		yield "It has not reported since the broker started.";
 	if (backup.max_age_seconds !== null)
 		yield `It is overdue after ${format.exactDuration(backup.max_age_seconds)} (max_backup_age).`;
-	else if (backup.age_known)
+	else
 		yield "It is never overdue, because max_backup_age is off.";
 }
 
