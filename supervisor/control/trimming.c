@@ -57,6 +57,9 @@ explain_failure(const struct message_trimmed *answer, char *why)
 		[MESSAGE_TRIM_NOT_WIPED] = {
 		    "the records are removed, but copies may stay in a journal that is damaged, undeletable or still needed",
 		    "delete worker-*.journal.damaged in data_dir, or do what the broker's log says; then repeat the command" },
+		[MESSAGE_TRIM_NOT_SWEPT] = {
+		    "the records are removed, but copies may stay in a journal until each of its partitions has written its index",
+		    "free more space or inodes, then repeat the command" },
 	};
 
 	if (answer->outcome == MESSAGE_TRIM_BEYOND_END)
@@ -178,7 +181,7 @@ sum_up(const struct trimming *t)
 		bytes += (uint64_t)a->bytes;
 		failed += a->outcome != MESSAGE_TRIM_DONE;
 		progress |= a->outcome == MESSAGE_TRIM_DONE || a->outcome == MESSAGE_TRIM_NOT_WIPED ||
-		    (a->outcome == MESSAGE_TRIM_NOT_SEALED && a->segments > 0);
+		    a->outcome == MESSAGE_TRIM_NOT_SWEPT || (a->outcome == MESSAGE_TRIM_NOT_SEALED && a->segments > 0);
 	}
 	if (t->order.apply)
 		log_info("trim of %s: removed %" PRIu64 " segment%s with %" PRIu64 " bytes; %d of %d partition%s done", t->name,

@@ -422,6 +422,40 @@ START_TEST(a_trim_frees_the_space_that_a_replay_needs)
 }
 END_TEST
 
+static bool
+has_no_journal(void *)
+{
+	return count_files("*.journal") == 0;
+}
+
+/*
+ * The logs open, but cannot store their recovery points. With `_i` 0 a trim follows the free space at once, and with 1 none does.
+ * With 2 the partitions have moved to two workers, and the trim itself frees the space.
+ */
+START_TEST(the_journal_of_a_crash_on_a_full_disk_goes_when_there_is_space)
+{
+	if (!start_journaled_on_small_disk())
+		return;
+	broker_kill(&broker);
+	close(fd);
+	admin_run(&broker, "rm -f data/*/*.index; mkdir data/links; ln data/*.journal* data/links; ! cat /dev/zero >data/ballast");
+	config.workers = _i == 2 ? 2 : 1;
+	fd = session_reopen(&config);
+	ck_assert(broker_wait_log(&broker, "stays in data_dir", ADMIN_WAIT_MS));
+	if (_i != 2)
+		admin_run(&broker, "rm data/ballast");
+	if (_i == 1)
+		ck_assert(broker_wait(has_no_journal, NULL, ADMIN_WAIT_MS));
+	else
+		admin_run(&broker, "logbroker trim a --all --apply");
+	ck_assert(has_no_journal(NULL));
+	ck_assert_int_eq(broker_count_log(&broker, "start the broker once"), 0);
+	admin_run(&broker, "rm -f data/ballast");
+	start = _i == 1 ? start : end;
+	write_again_and_stop();
+}
+END_TEST
+
 int
 main(void)
 {
@@ -444,5 +478,6 @@ main(void)
 	tcase_add_test(tests, a_trim_leaves_no_copy_in_the_journal);
 	tcase_add_test(tests, replay_brings_no_trimmed_record_back);
 	tcase_add_test(tests, a_trim_frees_the_space_that_a_replay_needs);
+	tcase_add_loop_test(tests, the_journal_of_a_crash_on_a_full_disk_goes_when_there_is_space, 0, 3);
 	return broker_main(suite);
 }

@@ -415,6 +415,44 @@ journal_set_read_file(struct journal_set *set, int data_fd, const char *name)
 	return add_file(set, data_fd, name) == -1 ? fail_reading(set, name) : 0;
 }
 
+static bool
+has_needed_file(const struct journal_set *set)
+{
+	for (size_t i = 0; i < set->file_count; i++)
+		if (set->files[i].is_needed)
+			return true;
+	return false;
+}
+
+static int
+copy_names(struct journal_set *set)
+{
+	for (size_t i = 0; i < set->run_count; i++) {
+		struct journal_run *run = &set->runs[i];
+
+		if (run->new_name == NULL && (run->new_name = strdup(run->entry.name)) == NULL)
+			return -1;
+		run->entry.name = run->new_name;
+		run->entry.records = NULL;
+		times_free(&run->entry.times);
+	}
+	return 0;
+}
+
+void
+journal_set_drop_records(struct journal_set *set)
+{
+	if (!has_needed_file(set) || copy_names(set) == -1) {
+		journal_set_free(set);
+		return;
+	}
+	for (size_t i = 0; i < set->file_count; i++) {
+		free(set->files[i].content);
+		set->files[i].content = NULL;
+	}
+	malloc_trim(0);
+}
+
 void
 journal_set_free(struct journal_set *set)
 {

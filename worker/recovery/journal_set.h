@@ -10,6 +10,8 @@ struct journal_file {
 	int64_t damage_position;	/* -1 = none. A bad last frame is a torn write, not damage */
 	bool is_shared;			/* the partitions had other workers then, so each worker reads this file */
 	bool is_borrowed;		/* another worker owns the file, and may be writing to it */
+	bool is_needed;			/* the last sweep (replay.h) has kept the file, because of the run `needed_run` */
+	size_t needed_run;		/* index in `runs` */
 	uint8_t *content;		/* the names and records of its runs */
 };
 
@@ -17,7 +19,7 @@ struct journal_file {
 struct journal_run {
 	struct journal_entry entry;	/* the run owns its times */
 	size_t file;			/* index in `files` */
-	char *new_name;			/* entry.name if the log's directory was renamed, else NULL */
+	char *new_name;			/* entry.name if the log's directory was renamed or the records are dropped, else NULL */
 	bool is_stray;			/* no directory has the run's identity */
 	struct bytes_reader marks;	/* only until the entry is joined */
 };
@@ -44,6 +46,9 @@ int journal_set_read_all(struct journal_set *set, int data_fd, const struct jour
 
 /* Reads one file, and keeps the names of its runs. */
 int journal_set_read_file(struct journal_set *set, int data_fd, const char *name);
+
+/* Frees the records, and keeps only what a later sweep needs. Empties the set if no file is needed, or if memory is short. */
+void journal_set_drop_records(struct journal_set *set);
 
 void journal_set_free(struct journal_set *set);
 

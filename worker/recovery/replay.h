@@ -7,6 +7,7 @@
 #ifndef WORKER_REPLAY_H
 #define WORKER_REPLAY_H
 
+#include "common/board.h"
 #include "common/topics.h"
 #include "worker/recovery/journal_set.h"
 
@@ -34,6 +35,7 @@ struct replay_options {
 struct replay_reporter {
 	const char *data_dir;
 	const struct topics *topics;
+	const struct board *boards;	/* of all workers */
 	int32_t worker;
 };
 
@@ -46,9 +48,18 @@ enum replay_verdict replay_apply(int data_fd, const struct journal_entry *run, c
 #define REPLAY_DAMAGED_SUFFIX ".damaged"
 
 /*
- * Removes the files that no log needs; a damaged one gets the suffix ".damaged" instead. `reporter` may be NULL. Returns the name
- * of a file that a log still needs or that cannot be removed, borrowed from `set`, or NULL.
+ * Removes the files that no log needs; a damaged one gets the suffix ".damaged" instead. Marks the others as needed. `reporter` may
+ * be NULL. Returns the name of a file that cannot be removed, borrowed from `set`, or NULL.
  */
-const char *replay_sweep(int data_fd, const struct journal_set *set, const struct replay_reporter *reporter);
+const char *replay_sweep(int data_fd, struct journal_set *set, const struct replay_reporter *reporter);
+
+/*
+ * Returns true if the last sweep has kept the file for a log that is now open. That log releases it with its next recovery point,
+ * which needs disk space. Does no I/O.
+ */
+bool replay_awaits_point(const struct journal_set *set, size_t file, const struct replay_reporter *reporter);
+
+/* Like replay_sweep, but only for the files that await a recovery point. Does not log why they stay. */
+const char *replay_sweep_again(int data_fd, struct journal_set *set, const struct replay_reporter *reporter);
 
 #endif

@@ -82,14 +82,58 @@ lane_create_all(struct worker *worker)
 	return 0;
 }
 
+static struct replay_reporter
+make_reporter(const struct worker *worker)
+{
+	return (struct replay_reporter){ .data_dir = worker->data_dir, .topics = &worker->topics, .boards = worker->boards,
+		.worker = worker->number };
+}
+
+static void
+note_undeleted(struct worker *worker, const char *name)
+{
+	if (name != NULL)
+		snprintf(worker->undeleted_journal, sizeof(worker->undeleted_journal), "%s", name);
+}
+
 void
 lane_sweep_journals(struct worker *worker)
 {
-	const char *kept = replay_sweep(worker->data_fd, &worker->inherited,
-	    &(struct replay_reporter){ .data_dir = worker->data_dir, .topics = &worker->topics, .worker = worker->number });
+	const struct replay_reporter reporter = make_reporter(worker);
 
-	if (kept != NULL)
-		snprintf(worker->kept_journal, sizeof(worker->kept_journal), "%s", kept);
+	note_undeleted(worker, replay_sweep(worker->data_fd, &worker->inherited, &reporter));
+}
+
+bool
+lane_awaits_sweep(const struct worker *worker)
+{
+	const struct replay_reporter reporter = make_reporter(worker);
+
+	for (size_t i = 0; i < worker->inherited.file_count; i++)
+		if (replay_awaits_point(&worker->inherited, i, &reporter))
+			return true;
+	return false;
+}
+
+/* A log that opens or awaits space still depends on its journal, and jobs change its files. */
+void
+lane_sweep_journals_again(struct worker *worker)
+{
+	const struct replay_reporter reporter = make_reporter(worker);
+	bool has_unopened_lane = false;
+
+	if (!lane_awaits_sweep(worker))
+		return;
+	for (const struct lane *lane = worker->lanes; lane < worker->lanes + worker->lane_count; lane++) {
+		if (lane->opening || (lane->log != NULL && partition_awaits_space(lane->log)))
+			return;
+		has_unopened_lane |= !lane->was_open;
+	}
+	worker_begin_disk_call(worker);
+	note_undeleted(worker, replay_sweep_again(worker->data_fd, &worker->inherited, &reporter));
+	worker_end_disk_call(worker);
+	if (!has_unopened_lane && !lane_awaits_sweep(worker))
+		journal_set_drop_records(&worker->inherited);
 }
 
 /* The marker omits a log that has failed or could not be opened, so the next start recovers that one. */

@@ -189,6 +189,12 @@ void lane_leave_all(struct worker *worker);
 /* Removes the inherited journals that no log needs, and logs why the others stay. Waits for the disk. */
 void lane_sweep_journals(struct worker *worker);
 
+/* Returns true if an inherited journal stays only until an open log has stored its recovery point. */
+bool lane_awaits_sweep(const struct worker *worker);
+
+/* Removes such journals as soon as it can. Call it every second. */
+void lane_sweep_journals_again(struct worker *worker);
+
 /*
  * Releases all logs for a replacement. No job may be running. Returns the number of items in `ends`, which needs room for
  * lane_count_ends. It omits a log that has failed or could not be opened, so the replacement recovers that one.

@@ -13,7 +13,10 @@
 #include "worker/requests/rolling.h"
 #include "worker/storage/steps.h"
 
-enum { REOPEN_S = 5 };
+enum {
+	REOPEN_S = 5,
+	SWEEP_S = 8,	/* a log retries its recovery point after 5 s, and the sweep follows each second */
+};
 
 static void
 finish_trim(struct lane *lane, enum message_trim_outcome outcome, int error)
@@ -169,9 +172,10 @@ await_removal(struct lane *lane)
 			finish_trim(lane, MESSAGE_TRIM_NOT_REMOVED, trim->remove_error != 0 ? trim->remove_error : EIO);
 	} else if (trim->all ? trim->answer.new_start == trim->answer.limit : !needs_seal(lane)) {
 		journaling_request_wipe(lane->worker);
+		trim->until_ns = lane->worker->now_ns + SWEEP_S * (int64_t)CLOCK_NS_PER_S;
 		trim->phase = TRIM_WIPING;
 	} else if (trim->freed) {
-		trim->reopen_until_ns = lane->worker->now_ns + REOPEN_S * (int64_t)CLOCK_NS_PER_S;
+		trim->until_ns = lane->worker->now_ns + REOPEN_S * (int64_t)CLOCK_NS_PER_S;
 		trim->phase = TRIM_REOPENING;
 		lane_wake(lane, JOB(RETIRE));
 	} else {
@@ -179,16 +183,28 @@ await_removal(struct lane *lane)
 	}
 }
 
-/* On a full disk that journal stays only until a trim has freed the space for its replay. Another worker may have removed it. */
+/* Another worker or a person may have removed it. */
+static bool
+has_kept_journal(const struct worker *worker)
+{
+	const struct journal_set *set = &worker->inherited;
+
+	for (size_t i = 0; i < set->file_count; i++)
+		if (set->files[i].is_needed && faccessat(worker->data_fd, set->files[i].name, F_OK, 0) == 0)
+			return true;
+	return worker->undeleted_journal[0] != '\0' && faccessat(worker->data_fd, worker->undeleted_journal, F_OK, 0) == 0;
+}
+
+/* On a full disk that journal stays only until a trim has freed the space for its replay. */
 static bool
 keeps_inherited_journal(const struct worker *worker)
 {
-	if (worker->kept_journal[0] == '\0')
+	if (!has_kept_journal(worker))
 		return false;
 	for (const struct lane *lane = worker->lanes; lane < worker->lanes + worker->lane_count; lane++)
 		if (lane->log != NULL && partition_awaits_space(lane->log))
 			return false;
-	return faccessat(worker->data_fd, worker->kept_journal, F_OK, 0) == 0;
+	return true;
 }
 
 /* Returns true also if data_dir cannot be listed. */
@@ -229,14 +245,19 @@ has_damaged_journal(struct worker *worker)
 static void
 await_wipe(struct lane *lane)
 {
-	int error = journaling_check_wipe(lane->worker);
+	struct worker *worker = lane->worker;
+	int error = journaling_check_wipe(worker);
 
 	if (error == EINPROGRESS)
 		return;
-	if (error != 0 || keeps_inherited_journal(lane->worker) || has_damaged_journal(lane->worker))
+	if (error != 0 || has_damaged_journal(worker))
 		finish_trim(lane, MESSAGE_TRIM_NOT_WIPED, 0);
-	else
+	else if (!keeps_inherited_journal(worker))
 		finish_trim(lane, MESSAGE_TRIM_DONE, 0);
+	else if (!lane_awaits_sweep(worker))
+		finish_trim(lane, MESSAGE_TRIM_NOT_WIPED, 0);
+	else if (worker->now_ns >= lane->trim.until_ns)
+		finish_trim(lane, MESSAGE_TRIM_NOT_SWEPT, 0);
 }
 
 void
@@ -252,7 +273,7 @@ trim_step(struct lane *lane)
 	/* Wait while the log is reopened: the new log is built from the present files and log start. */
 	if (lane->opening || lane->opened != NULL)
 		return;
-	if (trim->phase == TRIM_REOPENING && (lane_writable(lane) || lane->worker->now_ns >= trim->reopen_until_ns))
+	if (trim->phase == TRIM_REOPENING && (lane_writable(lane) || lane->worker->now_ns >= trim->until_ns))
 		trim->phase = TRIM_SEALING;
 	if (trim->phase == TRIM_SEALING)
 		seal_active(lane);

@@ -32,7 +32,7 @@ struct trim {
 	struct search *search;
 	int roll_error, remove_error;	/* errno, set by the lane's jobs */
 	bool freed;			/* segments were removed since the last attempt to seal */
-	int64_t reopen_until_ns;
+	int64_t until_ns;		/* the end of TRIM_REOPENING, or of the wait for a sweep */
 };
 
 /* The request is valid, and the lane has no trim. Queues the answer on `channel`, now or later. */
