@@ -20,7 +20,7 @@ static void
 start_other_worker(int data_fd, const struct partition_settings *settings)
 {
 	struct journal_set set = { 0 };
-	struct partition_known known = { .published_end = -1, .from_disk = true, .journals = &set };
+	struct partition_known known = { .start = START_COLD, .journals = &set };
 	struct partition_opened opened;
 
 	ck_assert_int_eq(journal_set_read(&set, data_fd, &(struct journal_owner){ .worker = 0 }), 0);

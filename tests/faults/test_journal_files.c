@@ -96,7 +96,7 @@ start_worker(void)
 
 	journal_set_read(&set, kit.data_fd, NULL);
 	partition_open(kit.data_fd, "t-0", &kit.settings,
-	    &(struct partition_known){ .published_end = -1, .from_disk = true, .journals = &set }, &opened);
+	    &(struct partition_known){ .start = START_COLD, .journals = &set }, &opened);
 	end = opened.partition == NULL ? -1 : partition_log_end(opened.partition);
 	partition_close(opened.partition);
 	replay_sweep(kit.data_fd, &set, NULL);

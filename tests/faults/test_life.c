@@ -179,14 +179,12 @@ publish(void)
 static struct partition_known
 known(const struct stop_state *stopped)
 {
-	struct partition_known known = { .published_end = -1, .from_disk = true, .failed = story->failed, .stopped = stopped };
+	struct partition_known known = { .start = start_choose_kind(story->opened, story->forcing, story->failed), .stopped = stopped };
 
 	if (!story->opened)
 		return known;
-	known.from_disk = story->failed || story->forcing;
 	known.log_start = story->start;
 	known.durable_end = story->durable_end;
-	known.published_end = known.from_disk ? story->durable_end : story->shown_end;
 	known.shown_end = story->shown_end;
 	return known;
 }
@@ -197,7 +195,7 @@ take_opened(bool was_forcing, bool was_failed)
 	kit.p = kit.opened.partition;
 	if (!is_open()) {
 		must(was_hit() && strlen(kit.opened.why) > 10, "it is not opened, and nothing says why");
-		story->failed = was_failed || kit.opened.failed;
+		story->failed = was_failed || kit.opened.outcome == OPEN_FAILED;
 		story->closed = !story->failed;
 		story->forcing = was_forcing;
 		return;
@@ -219,7 +217,7 @@ open_log(struct partition_known how)
 	on_stage(true);
 	partition_open(kit.data_fd, "t-0", &kit.settings, &how, &kit.opened);
 	on_stage(false);
-	take_opened(was_forcing, how.failed);
+	take_opened(was_forcing, start_follows_failure(how.start));
 }
 
 /* A broker is started: the board is new. */
@@ -435,7 +433,8 @@ hand_over(void)
 	on_stage(false);
 	must(released == 0 || was_hit(), "it is not released");
 	how = known(released == 0 ? &state : NULL);
-	how.released = released == 0;
+	if (released == 0)
+		how.start = START_RELEASED;
 	open_log(how);
 	partition_close(before);
 }

@@ -93,7 +93,7 @@ damage_and_leftovers(void)
 	segments_of(35);
 	logkit_segment_path(&kit, 27, path);
 	if (kit.settings.record_format == RECORD_CRC32C)
-		logkit_change(path, 3 * 108 + 36, "\0\0\0\0\0\0\0", 8);	/* a hole */
+		logkit_change(path, 3 * 108, "\0\0\0\0\0\0\0", 8);	/* a hole */
 	else
 		logkit_change(path, 3 * 104, "\xFF\xFF\xFF\xFF", 4);
 	logkit_file_path(&kit, "00000000000000000030.log.tmp", path);
@@ -215,8 +215,8 @@ begin_case(int number)
 
 	logkit_begin(&kit, number % 2, 1000);
 	end = directories[more < 0 ? number / 2 : more % KNOWN_MORE_OF]();
-	kit.known.from_disk = more >= 0;
-	kit.known.failed = more >= KNOWN_MORE_OF;
+	if (more >= 0)
+		kit.known.start = more >= KNOWN_MORE_OF ? START_COLD_FAILED : START_COLD;
 	return end;
 }
 
@@ -416,7 +416,8 @@ START_TEST(a_crash_at_any_call)
 		status = die_at(at);
 		ck_assert(status == 77 || status == 0);
 		/* What was acknowledged is there, and what is there was handed over. */
-		kit.known.published_end = progress->done;
+		kit.known.start = start_choose_kind(true, kit.known.start == START_COLD, kit.known.start == START_COLD_FAILED);
+		kit.known.durable_end = kit.known.shown_end = progress->done;
 		logkit_open(&kit);
 		end = partition_log_end(kit.p);
 		ck_assert_int_ge(end, progress->done);

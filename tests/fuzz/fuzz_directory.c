@@ -179,7 +179,7 @@ open_once(const struct partition_settings *settings, const struct partition_know
 	*start = first = partition_log_start(opened.partition);
 	end = partition_log_end(opened.partition);
 	require(first >= 0 && end >= first && partition_durable_end(opened.partition) <= end);
-	require(opened.why[0] != '\0' || end >= known->published_end || known->from_disk);
+	require(opened.why[0] != '\0' || end >= known->shown_end || start_rules[known->start].reads_disk);
 	for (int64_t offset = first; offset < partition_visible_end(opened.partition) && offset - first < 64; offset++)
 		read_record(opened.partition, settings->record_format, offset);
 	if (appends)
@@ -192,7 +192,7 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct partition_settings settings = { .segment_bytes = 4096, .index_interval_bytes = 64 };
-	struct partition_known known = { .published_end = -1 };
+	struct partition_known known = {};
 	struct stop_marker marker;
 	int64_t first, second, start = 0, next_start = 0;
 
@@ -203,10 +203,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	settings.record_format = (data[0] & CRC32C_BIT) ? RECORD_CRC32C : RECORD_PLAIN;
 	settings.mapped = (data[0] & MAPPED_BIT) != 0;
 	settings.durable_only = (data[2] & DURABLE_BIT) != 0;
-	known.from_disk = (data[0] & (FROM_DISK_BIT | FAILED_BIT)) != 0;
-	known.failed = (data[0] & FAILED_BIT) != 0;
+	known.start = start_choose_kind(data[2] & PUBLISHED_BIT, data[0] & FROM_DISK_BIT, data[0] & FAILED_BIT);
 	if (data[2] & PUBLISHED_BIT)
-		known.published_end = known.shown_end = data[1];
+		known.durable_end = known.shown_end = data[1];
+	else if (known.start == START_COLD && !(data[0] & FROM_DISK_BIT))
+		known.start = START_STOPPED;
 	appends = (data[2] & NO_APPEND_BIT) == 0;
 	put_files(data + HEAD_BYTES, size - HEAD_BYTES);
 	if (data[2] & SUMS_BIT) {
@@ -217,7 +218,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	known.stopped = stop_marker_find(&marker, "t-0");
 	first = open_once(&settings, &known, &start);
 	/* A marker of ours is right about a file that is still so; this one may lie. */
-	if (known.stopped == NULL && known.published_end == -1 && !known.from_disk) {
+	if (known.stopped == NULL && known.start == START_STOPPED) {
 		if (data[0] & OTHER_MODE_BIT)
 			settings.mapped = !settings.mapped;
 		second = open_once(&settings, &known, &next_start);

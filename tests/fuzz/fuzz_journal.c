@@ -51,7 +51,7 @@ start_worker(void)
 	journal_set_read(&set, root_fd, NULL);
 	for (size_t i = 0; i < set.run_count; i++)
 		require(strchr(set.runs[i].entry.name, '/') == NULL && strcmp(set.runs[i].entry.name, "..") != 0);
-	partition_open(root_fd, "t-0", &settings, &(struct partition_known){ .published_end = -1, .journals = &set }, &opened);
+	partition_open(root_fd, "t-0", &settings, &(struct partition_known){ .start = START_STOPPED, .journals = &set }, &opened);
 	end = opened.partition == NULL ? -1 : partition_log_end(opened.partition);
 	partition_close(opened.partition);
 	replay_sweep(root_fd, &set, &(struct replay_reporter){ .data_dir = "data", .topics = &(struct topics){ 0 } });

@@ -510,7 +510,7 @@ logkit_begin(struct logkit *kit, enum record_format format, int64_t segment_byte
 	ck_assert_int_ne(kit->data_fd, -1);
 	kit->settings = (struct partition_settings){ .record_format = format, .segment_bytes = segment_bytes,
 		.index_interval_bytes = 4096, .mapped = mapped_mode };
-	kit->known = (struct partition_known){ .published_end = -1 };
+	kit->known = (struct partition_known){ .start = START_STOPPED };
 	use_table();
 	logkit_set_memory(LOGKIT_WARM);
 	logkit_set_fault((struct logkit_fault){ 0 });

@@ -385,7 +385,6 @@ START_TEST(an_index_of_another_log)
 	index = logkit_read_file(path, &bytes);
 	logkit_end(&kit);
 	logkit_begin(&kit, formats[_i % FORMATS], 1 << 24);
-	kit.known.published_end = -1;
 	logkit_open(&kit);
 	if (_i / FORMATS == 0)
 		ck_assert_int_eq(logkit_try_append(&kit, 1, 60), 0);
@@ -683,7 +682,7 @@ leave(void)
 	ck_assert_int_eq(logkit_barrier(&kit), 0);
 	ck_assert_int_eq(partition_leave(kit.p, &left), 0);
 	logkit_close(&kit);
-	kit.known = (struct partition_known){ .published_end = -1, .from_disk = true, .stopped = &left };
+	kit.known = (struct partition_known){ .start = START_COLD, .stopped = &left };
 }
 
 /* `_i`: format; with records or none; in which mode it is written, and opened again. */
@@ -711,7 +710,7 @@ START_TEST(what_a_clean_stop_has_left_is_neither_read_nor_forced)
 	open_silently();
 	logkit_append(&kit, 20, 100);
 	logkit_close(&kit);
-	kit.known = (struct partition_known){ .published_end = -1 };
+	kit.known = (struct partition_known){ .start = START_STOPPED };
 	open_silently();
 	logkit_expect(&kit, 0, records + 40, 100);
 	logkit_end(&kit);
@@ -801,7 +800,7 @@ static void
 release(void)
 {
 	ck_assert_int_eq(partition_release(kit.p, &left), 0);
-	kit.known = (struct partition_known){ .published_end = partition_log_end(kit.p), .stopped = &left, .released = true,
+	kit.known = (struct partition_known){ .start = START_RELEASED, .shown_end = partition_log_end(kit.p), .stopped = &left,
 		.durable_end = partition_durable_end(kit.p) };
 	logkit_close(&kit);
 }
@@ -840,7 +839,7 @@ START_TEST(D03_a_released_log_is_opened_without_a_force)
 	logkit_expect(&kit, 0, 500, 100);
 	logkit_append(&kit, 20, 100);
 	logkit_close(&kit);
-	kit.known = (struct partition_known){ .published_end = 520 };
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 520 };
 	open_silently();
 	logkit_expect(&kit, 0, 520, 100);
 	logkit_end(&kit);
@@ -910,7 +909,7 @@ START_TEST(D03_a_released_log_that_has_changed_is_recovered)
 	release();
 	logkit_segment_path(&kit, 0, path);
 	logkit_flip(path, 99 * 108 + 50);
-	kit.known.published_end = 0;
+	kit.known.shown_end = 0;
 	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, "changed after the previous worker released it"));
 	free(lines);
@@ -948,10 +947,10 @@ START_TEST(D03_a_released_log_that_ends_elsewhere_stays_closed)
 	logkit_set_fault((struct logkit_fault){ 0 });
 	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "any other process that writes"));
 	ck_assert_str_eq(logkit_trace(), "");
-	ck_assert(!kit.opened.failed);
+	ck_assert(kit.opened.outcome == OPEN_REFUSED);
 	ck_assert_int_eq(logkit_file_bytes(path), bytes);
 	/* The next process is told nothing of it and recovers it, as after a death. */
-	kit.known = (struct partition_known){ .published_end = 100 };
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 100 };
 	open_silently();
 	logkit_expect(&kit, 0, 100, 100);
 	logkit_end(&kit);
@@ -984,7 +983,7 @@ START_TEST(D03_a_log_with_leavings_is_not_released)
 	logkit_clear_fault();
 	ck_assert(!partition_failed(kit.p));
 	ck_assert_int_eq(partition_release(kit.p, &left), -1);
-	kit.known = (struct partition_known){ .published_end = 10 };
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 10 };
 	logkit_close(&kit);
 	open_silently();
 	logkit_expect(&kit, 0, 10, 100);

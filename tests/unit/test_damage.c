@@ -503,11 +503,11 @@ START_TEST(an_active_segment_that_lacks_what_was_published)
 	cut_segment(ACTIVE, 0);
 	logkit_remove_index(&kit, ACTIVE);
 	sizes_of(sizes);
-	kit.known.published_end = ACTIVE + 1;
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = ACTIVE + 1 };
 	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "the log on disk ends at offset 36, but 37 had been published"));
 	expect_same_sizes(&rows[0], sizes);
 	ck_assert_int_eq(logkit_count_files(&kit, ".log"), 5);
-	kit.known.published_end = ACTIVE;
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = ACTIVE };
 	logkit_open(&kit);
 	logkit_expect(&kit, 0, ACTIVE, SIZE);
 	logkit_end(&kit);

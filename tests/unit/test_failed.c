@@ -234,9 +234,10 @@ fail_with_ten(struct sickdisk how)
 }
 
 static void
-know(int64_t published_end, bool failed)
+know(int64_t durable_end, bool failed)
 {
-	kit.known = (struct partition_known){ .published_end = published_end, .from_disk = true, .failed = failed };
+	kit.known = (struct partition_known){ .start = start_choose_kind(durable_end >= 0, true, failed),
+		.durable_end = durable_end < 0 ? 0 : durable_end };
 }
 
 /* The log cannot be opened, but be read up to the offset that is known to be forced. Returns why. */
@@ -247,7 +248,7 @@ refused_but_readable(int64_t durable_end, size_t size)
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
 	kit.p = kit.opened.partition;
 	ck_assert_ptr_nonnull(kit.p);
-	ck_assert(kit.opened.failed && partition_failed(kit.p));
+	ck_assert(kit.opened.outcome == OPEN_FAILED && partition_failed(kit.p));
 	ck_assert_int_eq(partition_durable_end(kit.p), durable_end);
 	ck_assert_int_eq(partition_visible_end(kit.p), durable_end + 3);
 	logkit_expect(&kit, 0, durable_end, size);
@@ -289,7 +290,7 @@ START_TEST(bug_B3_the_cache_is_not_believed)
 	ck_assert_int_eq(logkit_barrier(&kit), 0);
 	logkit_close(&kit);
 	sickdisk_cut_power(path);
-	kit.known = (struct partition_known){ .published_end = 10 };
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 10 };
 	logkit_open(&kit);
 	logkit_expect(&kit, 0, 10, RECORD_BYTES);
 	end_sick();
@@ -330,7 +331,7 @@ START_TEST(what_readers_see_is_what_the_disk_has)
 	know(_i == 0 ? 0 : -1, _i == 0);
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
 	if (kit.opened.partition == NULL) {
-		ck_assert(kit.opened.failed);
+		ck_assert(kit.opened.outcome == OPEN_FAILED);
 		logkit_open(&kit);
 	}
 	kit.p = kit.opened.partition;
@@ -469,7 +470,7 @@ START_TEST(any_call_of_an_opening_from_the_disk_fails)
 		kit.p = kit.opened.partition;
 		ck_assert(hit || (kit.p != NULL && !partition_failed(kit.p)));
 		if (kit.p != NULL && partition_failed(kit.p)) {
-			ck_assert(kit.opened.failed);
+			ck_assert(kit.opened.outcome == OPEN_FAILED);
 			ck_assert_int_eq(partition_durable_end(kit.p), 8);
 			logkit_expect(&kit, 0, 8, RECORD_BYTES);
 		}
@@ -559,7 +560,7 @@ START_TEST(what_was_forced_and_cannot_be_read_is_not_shown)
 	count = logkit_calls((enum logkit_call)where[_i].call);
 	logkit_set_fault((struct logkit_fault){ .call = where[_i].call, .at = count, .error = EIO });
 	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), strerror(ENOSPC)));
-	ck_assert(logkit_fault_hit() && kit.opened.failed);
+	ck_assert(logkit_fault_hit() && kit.opened.outcome == OPEN_FAILED);
 	sickdisk_set((struct sickdisk){ 0 });
 	logkit_open(&kit);
 	logkit_expect(&kit, 0, where[_i].records, RECORD_BYTES);
@@ -601,7 +602,7 @@ START_TEST(bug_B3_what_is_written_once_more_is_what_was_found)
 	syscalls.unlink = unlink_tried;
 	syscalls.pread = pread_once_from_the_cache;
 	ck_assert_ptr_nonnull(strstr(logkit_refused(&kit), "cannot rewrite"));
-	ck_assert(kit.opened.failed);
+	ck_assert(kit.opened.outcome == OPEN_FAILED);
 	logkit_open(&kit);
 	syscalls.unlink = real_unlink;
 	syscalls.pread = real_pread;
@@ -781,10 +782,10 @@ try_to_open(void)
 {
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
 	kit.p = kit.opened.partition;
-	ck_assert_msg(kit.p != NULL || kit.opened.failed, "%s", kit.opened.why);
+	ck_assert_msg(kit.p != NULL || kit.opened.outcome == OPEN_FAILED, "%s", kit.opened.why);
 	if (kit.p == NULL || !partition_failed(kit.p))
 		return kit.p != NULL;
-	ck_assert_int_ge(partition_durable_end(kit.p), kit.known.published_end);
+	ck_assert_int_ge(partition_durable_end(kit.p), kit.known.durable_end);
 	ck_assert_int_eq(partition_visible_end(kit.p), kit.known.shown_end);
 	expect_given(partition_durable_end(kit.p));
 	logkit_expect_broken(&kit, partition_durable_end(kit.p), kit.known.shown_end);
@@ -806,7 +807,7 @@ come_back(uint32_t *state)
 			sickdisk_set((struct sickdisk){ 0 });
 		ck_assert_int_lt(tries, 40);
 	}
-	ck_assert_int_ge(partition_log_end(kit.p), kit.known.published_end);
+	ck_assert_int_ge(partition_log_end(kit.p), kit.known.durable_end);
 	expect_given(partition_log_end(kit.p));
 	for_each_segment(expect_same);
 }

@@ -610,7 +610,7 @@ START_TEST(A11_a_write_through_the_mapping_torn_at_every_byte)
 		memset(found + end, 0, 4);
 		put(found, bytes);
 		free(found);
-		kit.known.published_end = process_died ? whole : -1;
+		kit.known = (struct partition_known){ .start = process_died ? START_KILLED : START_STOPPED, .shown_end = whole };
 		logkit_open(&kit);
 		ck_assert_int_eq(partition_log_end(kit.p), whole);
 		logkit_expect_file_end(&kit, path, whole * record_bytes(64));
@@ -620,7 +620,7 @@ START_TEST(A11_a_write_through_the_mapping_torn_at_every_byte)
 		else if (many)
 			ck_assert_int_ge(logkit_count_files(&kit, ".cut"), 1);
 		logkit_append(&kit, 1, 64);
-		kit.known.published_end = -1;
+		kit.known.start = START_STOPPED;
 		logkit_reopen(&kit);
 		ck_assert_int_eq(kit.opened.truncated_bytes, 0);
 		ck_assert_int_eq(partition_log_end(kit.p), whole + 1);
@@ -655,8 +655,7 @@ START_TEST(a_cut_is_called_harmless_only_where_a_kill_can_cause_it)
 	/* With records after it, an impossible length would keep the log closed. */
 	put(content, cuts[_i].length_byte == 0 ? bytes : (size_t)(3 * record_bytes(64)));
 	kit.settings.mapped = cuts[_i].mapped;
-	kit.known.from_disk = true;
-	kit.known.failed = cuts[_i].failed;
+	kit.known.start = cuts[_i].failed ? START_COLD_FAILED : START_COLD;
 	logkit_catch_lines();
 	logkit_open(&kit);
 	lines = logkit_caught_lines();
@@ -723,7 +722,7 @@ START_TEST(an_empty_log_whose_first_write_was_interrupted)
 	logkit_close(&kit);
 	content = logkit_batch(formats[_i], 0, 3, 64, &bytes);
 	memset(content, 0, 4);
-	kit.known.published_end = 0;
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 0 };
 	put(content, bytes);
 	expect_recovered(0, 64, 0);
 	free(content);

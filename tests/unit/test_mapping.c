@@ -110,7 +110,7 @@ START_TEST(a_kill_in_an_append_leaves_nothing_of_it)
 	}
 	ck_assert_int_eq(waitpid(child, &status, 0), child);
 	ck_assert_int_eq(WEXITSTATUS(status), KILLED);
-	kit.known.published_end = 1;
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 1 };
 	logkit_reopen(&kit);
 	ck_assert_int_gt(kit.opened.truncated_bytes, 0);
 	end_without_append();

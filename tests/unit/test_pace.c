@@ -313,7 +313,7 @@ replace_as_mapped(void)
 
 	ck_assert_int_eq(partition_release(kit.p, &state), 0);
 	kit.known.stopped = &state;
-	kit.known.released = true;
+	kit.known.start = START_RELEASED;
 	kit.known.durable_end = partition_durable_end(kit.p);
 	kit.settings.mapped = true;
 	logkit_reopen(&kit);

@@ -978,7 +978,7 @@ START_TEST(a_segment_that_was_removed_takes_nothing)
 	ck_assert_int_eq(partition_durable_end(kit.p), 5);
 	logkit_expect(&kit, 0, 5, 100);
 	logkit_close(&kit);
-	kit.known.published_end = 5;
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 5 };
 	if (_i & 1)
 		logkit_open(&kit);
 	else

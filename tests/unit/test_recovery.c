@@ -61,14 +61,14 @@ expect_recovered(const uint8_t *content, size_t bytes, int64_t end, size_t size)
 	logkit_expect(&kit, 0, end, size);
 }
 
-/* Loses one word of the payload at `position`, as a power cut can. */
+/* Loses the first bytes of the record at `position`, as a power cut can. */
 static void
 make_hole(int64_t position)
 {
 	size_t bytes;
 	uint8_t *whole = logkit_read_file(path, &bytes);
 
-	memset(whole + position + 16, 0, 8);
+	memset(whole + position, 0, 24);
 	logkit_write_file(path, whole, bytes);
 	free(whole);
 }
@@ -470,7 +470,7 @@ START_TEST(recovered_is_forced_in_order)
 
 	make_log(RECORD_CRC32C, 6, 64);
 	whole = logkit_read_file(path, &bytes);
-	memset(whole + 2 * record + 16, 0, 8);
+	memset(whole + 2 * record, 0, 24);
 	logkit_write_file(path, whole, bytes);
 	snprintf(expected, sizeof(expected), "create 00000000000000000000.cut.tmp;write 00000000000000000000.cut.tmp;"
 	    "force 00000000000000000000.cut.tmp;rename 00000000000000000000.cut;fsync t-0;"
@@ -542,7 +542,7 @@ START_TEST(a_log_shorter_than_published_stays_closed)
 
 	make_log(formats[_i], 6, 64);
 	whole = logkit_read_file(path, &bytes);
-	kit.known.published_end = 6;
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 6 };
 	logkit_open(&kit);
 	logkit_close(&kit);
 	logkit_remove_index(&kit, 0);
@@ -553,7 +553,7 @@ START_TEST(a_log_shorter_than_published_stays_closed)
 	ck_assert_uint_eq(after, bytes - 3);
 	ck_assert_mem_eq(found, whole, after);
 	free(found);
-	kit.known.published_end = 5;
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 5 };
 	logkit_open(&kit);
 	ck_assert_int_eq(partition_log_end(kit.p), 5);
 	logkit_close(&kit);
@@ -564,7 +564,7 @@ START_TEST(a_log_shorter_than_published_stays_closed)
 	logkit_remove_manifest(&kit);
 	ck_assert_int_eq(rmdir(kit.path), 0);
 	logkit_refused(&kit);
-	kit.known.published_end = 0;
+	kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 0 };
 	logkit_open(&kit);
 	free(whole);
 	logkit_end(&kit);
@@ -728,9 +728,10 @@ START_TEST(old_data_before_a_hole_is_not_the_other_format)
 	size_t bytes;
 	uint8_t *whole;
 
-	make_log(RECORD_CRC32C, 5, 64);
+	make_log(RECORD_CRC32C, 12, 64);
 	whole = logkit_read_file(path, &bytes);
 	logkit_remove_manifest(&kit);
+	memset(whole, 0, 512);
 	memcpy(whole, old, sizeof(old));
 	expect_recovered(whole, bytes, 0, 64);
 	ck_assert_int_eq(logkit_count_files(&kit, ".cut"), 1);

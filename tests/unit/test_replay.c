@@ -80,7 +80,7 @@ cut_power(int64_t kept_bytes)
 	journal_set_free(&set);
 	journal_set_read(&set, kit.data_fd, NULL);
 	kit.known.journals = &set;
-	kit.known.from_disk = true;
+	kit.known.start = START_COLD;
 }
 
 static bool
@@ -210,20 +210,20 @@ START_TEST(a_failed_replay_is_repeated)
 	cut_power(FLUSHED * RECORD);
 	logkit_set_fault((struct logkit_fault){ .call = _i == 0 ? CALL_PWRITE : CALL_FDATASYNC, .at = 1, .error = EIO });
 	logkit_refused(&kit);
-	ck_assert(kit.opened.failed && survives_sweep());
-	kit.known.failed = true;
+	ck_assert(kit.opened.outcome == OPEN_FAILED && survives_sweep());
+	kit.known.start = START_COLD_FAILED;
 	expect_log(END);
 }
 END_TEST
 
 static const struct {
 	int call, error;
-	bool served, failed;
+	enum open_outcome outcome;
 } shortages[] = {
-	{ CALL_PWRITE,    ENOSPC, true,  false },
-	{ CALL_PWRITE,    EDQUOT, true,  false },
-	{ CALL_OPEN,      EMFILE, false, false },
-	{ CALL_FDATASYNC, ENOSPC, false, true },
+	{ CALL_PWRITE,    ENOSPC, OPEN_AWAITS_SPACE },
+	{ CALL_PWRITE,    EDQUOT, OPEN_AWAITS_SPACE },
+	{ CALL_OPEN,      EMFILE, OPEN_SHORT },
+	{ CALL_FDATASYNC, ENOSPC, OPEN_FAILED },
 };
 
 START_TEST(a_shortage_fails_a_replay_only_in_its_flush)
@@ -232,8 +232,8 @@ START_TEST(a_shortage_fails_a_replay_only_in_its_flush)
 	logkit_set_fault((struct logkit_fault){ .call = shortages[_i].call, .at = 1, .error = shortages[_i].error });
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
 	kit.p = kit.opened.partition;
-	ck_assert(kit.opened.failed == shortages[_i].failed && survives_sweep());
-	ck_assert(shortages[_i].served ? kit.p != NULL && partition_visible_end(kit.p) == END : kit.p == NULL);
+	ck_assert(kit.opened.outcome == shortages[_i].outcome && survives_sweep());
+	ck_assert(kit.opened.outcome == OPEN_AWAITS_SPACE ? kit.p != NULL && partition_visible_end(kit.p) == END : kit.p == NULL);
 	logkit_close(&kit);
 	expect_log(END);
 }
@@ -341,7 +341,7 @@ END_TEST
 
 START_TEST(no_fault_makes_needed_records_look_obsolete)
 {
-	const struct replay_options options = { .from_disk = true, .failed = true, .published_end = END };
+	const struct replay_options options = { .start = START_FAILED, .durable_end = END };
 	bool hit = true;
 
 	for (int n = 1; hit; n++) {
@@ -372,7 +372,7 @@ lose_run(int fd)
 
 START_TEST(a_replay_fails_if_the_disk_does_not_keep_it)
 {
-	const struct replay_options options = { .from_disk = true, .published_end = NONE };
+	const struct replay_options options = { .start = START_COLD };
 	int (*flush)(int) = syscalls.fdatasync;
 	bool failed;
 
@@ -389,10 +389,10 @@ static const struct {
 	struct replay_options options;
 	int end;
 } cuts[] = {
-	{ { .from_disk = true, .failed = true,  .published_end = END },     END },
-	{ { .from_disk = true, .failed = true,  .published_end = END + 1 }, END + 1 },
-	{ { .from_disk = true, .failed = true,  .published_end = NONE },    END + 1 },
-	{ { .from_disk = true, .failed = false, .published_end = END },     END + 1 },
+	{ { .start = START_FAILED, .durable_end = END },     END },
+	{ { .start = START_FAILED, .durable_end = END + 1 }, END + 1 },
+	{ { .start = START_COLD_FAILED },                    END + 1 },
+	{ { .start = START_FLUSHING, .durable_end = END },   END + 1 },
 };
 
 START_TEST(a_replay_after_a_failed_flush_cuts_only_unpublished_records)
@@ -558,7 +558,7 @@ START_TEST(a_log_on_a_full_disk_is_not_served_if_its_flush_fails)
 	syscalls.fdatasync = fail_flush;
 	logkit_refused(&kit);
 	syscalls.fdatasync = flush;
-	ck_assert(kit.opened.failed && kit.opened.short_of == 0 && survives_sweep());
+	ck_assert(kit.opened.outcome == OPEN_FAILED && kit.opened.short_of == 0 && survives_sweep());
 }
 END_TEST
 

@@ -801,7 +801,7 @@ START_TEST(what_was_published_does_not_come_back_when_the_worker_dies)
 		ck_assert_int_eq(waitpid(child, &status, 0), child);
 		ck_assert(WIFEXITED(status) && (WEXITSTATUS(status) == 77 || WEXITSTATUS(status) == 0));
 		/* Published before the job began. */
-		kit.known = (struct partition_known){ .published_end = 45, .log_start = 30 };
+		kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 45, .log_start = 30 };
 		logkit_open(&kit);
 		ck_assert_int_eq(partition_log_start(kit.p), 30);
 		ck_assert_int_eq(partition_size_bytes(kit.p), 1500);
@@ -888,7 +888,7 @@ START_TEST(a_published_start_holds_whatever_the_files_are)
 
 		begin(4, 5);
 		logkit_close(&kit);
-		kit.known = (struct partition_known){ .published_end = 35, .log_start = rows[i].start };
+		kit.known = (struct partition_known){ .start = START_KILLED, .shown_end = 35, .log_start = rows[i].start };
 		logkit_open(&kit);
 		ck_assert_int_eq(partition_log_start(kit.p), rows[i].expected);
 		ck_assert_int_eq(partition_segments(kit.p), rows[i].segments);

@@ -328,7 +328,7 @@ START_TEST(A21_an_undoing_that_fails_as_well)
 	ck_assert(partition_failed(kit.p));
 	ck_assert_int_eq(partition_log_end(kit.p), 0);
 	logkit_close(&kit);
-	kit.known = (struct partition_known){ .published_end = 0, .from_disk = true, .failed = true };
+	kit.known = (struct partition_known){ .start = START_FAILED };
 	logkit_open(&kit);
 	ck_assert_int_eq(partition_log_end(kit.p), _i < 2 ? 9 : 0);
 	logkit_expect(&kit, 0, partition_log_end(kit.p), 100);

@@ -91,7 +91,7 @@ restart_log(char how)
 			ck_assert_int_eq(times_add(&kit.known.marks, marks->marks[i].offset, marks->marks[i].ms), 0);
 	}
 	kit.known.stopped = how == 'k' ? NULL : &state;
-	kit.known.released = how == 'w';
+	kit.known.start = how == 'w' ? START_RELEASED : START_STOPPED;
 	kit.known.durable_end = partition_durable_end(kit.p);
 	logkit_reopen(&kit);
 	kit.known.stopped = NULL;

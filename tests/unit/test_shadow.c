@@ -205,25 +205,24 @@ START_TEST(answers_that_began_before_the_failure_stay_intact)
 END_TEST
 
 static const struct {
-	int published_end;
+	int durable_end;
 	bool foreign, readable;
 } restarts[] = { { END, false, true }, { FLUSHED + 1, false, true }, { END + 1, false, false }, { END, true, false } };
 
 START_TEST(the_next_worker_serves_records_that_it_cannot_restore)
 {
-	int end = restarts[_i].published_end;
+	int end = restarts[_i].durable_end;
 
 	logkit_close(&kit);
 	lose_unflushed(true);
 	ck_assert_int_eq(journal_set_read(&set, kit.data_fd, NULL), 0);
 	set.runs[0].entry.identity[0] ^= restarts[_i].foreign;
-	kit.known = (struct partition_known){ .published_end = end, .shown_end = end, .from_disk = true, .failed = true,
-		.journals = &set };
+	kit.known = (struct partition_known){ .start = START_FAILED, .durable_end = end, .shown_end = end, .journals = &set };
 	logkit_set_fault((struct logkit_fault){ .call = restarts[_i].foreign ? CALL_OPEN : CALL_PWRITE, .at = 1, .error = EIO });
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
 	journal_set_free(&set);
 	kit.p = kit.opened.partition;
-	ck_assert(kit.opened.failed && (kit.p != NULL) == restarts[_i].readable);
+	ck_assert(kit.opened.outcome == OPEN_FAILED && (kit.p != NULL) == restarts[_i].readable);
 	if (kit.p != NULL)
 		expect_readable(end);
 }

@@ -86,7 +86,7 @@ make_log(enum record_format format, int point)
 	logkit_append(&kit, RECORDS - point, payload_bytes);
 	logkit_close(&kit);
 	logkit_segment_path(&kit, 0, path);
-	kit.known = (struct partition_known){ .from_disk = true, .published_end = -1 };
+	kit.known = (struct partition_known){ .start = START_COLD };
 	if (has_direct_reads())
 		return true;
 	unit_skip("no O_DIRECT below TMPDIR");
@@ -128,8 +128,8 @@ START_TEST(the_log_ends_before_an_unwritten_block)
 	if (!make_log(_i % 2 == 0 ? RECORD_CRC32C : RECORD_PLAIN, losses[row].point))
 		return;
 	inject_fault(UNWRITTEN, losses[row].block);
-	kit.known.published_end = losses[row].durable_end;
-	kit.known.failed = losses[row].durable_end != -1;
+	if (losses[row].durable_end != -1)
+		kit.known = (struct partition_known){ .start = START_FAILED, .durable_end = losses[row].durable_end };
 	lines = logkit_open_with_lines(&kit);
 	ck_assert_ptr_nonnull(strstr(lines, "never reached the disk"));
 	free(lines);
@@ -159,7 +159,8 @@ START_TEST(a_lasting_read_error_without_proof_cuts_nothing)
 	if (!make_log(RECORD_CRC32C, unproven[_i].point))
 		return;
 	inject_fault(unproven[_i].state, 3);
-	kit.known.published_end = unproven[_i].durable_end;
+	if (unproven[_i].durable_end != -1)
+		kit.known = (struct partition_known){ .start = START_FLUSHING, .durable_end = unproven[_i].durable_end };
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
 	ck_assert(kit.opened.partition == NULL || partition_failed(kit.opened.partition));
 	partition_close(kit.opened.partition);
@@ -179,7 +180,7 @@ START_TEST(a_passing_read_error_does_not_discard_the_recovery_point)
 	logkit_set_fault((struct logkit_fault){ .call = CALL_PREAD, .at = _i, .error = EIO });
 	partition_open(kit.data_fd, "t-0", &kit.settings, &kit.known, &kit.opened);
 	ck_assert(logkit_fault_hit());
-	ck_assert(kit.opened.partition != NULL || kit.opened.failed);
+	ck_assert(kit.opened.partition != NULL || kit.opened.outcome == OPEN_FAILED);
 	partition_close(kit.opened.partition);
 	logkit_clear_fault();
 	logkit_open(&kit);

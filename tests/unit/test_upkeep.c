@@ -156,7 +156,7 @@ START_TEST(the_recovery_point_never_moves_back)
 	logkit_reopen(&kit);
 	ck_assert_int_eq(partition_release(kit.p, &state), 0);
 	logkit_close(&kit);
-	kit.known = (struct partition_known){ .published_end = 10, .stopped = &state, .released = true, .durable_end = 5 };
+	kit.known = (struct partition_known){ .start = START_RELEASED, .shown_end = 10, .stopped = &state, .durable_end = 5 };
 	logkit_open(&kit);
 	partition_ask_point(kit.p);
 	ck_assert(!partition_upkeep_begin(kit.p, 0, 0, &upkeep));

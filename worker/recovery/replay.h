@@ -10,6 +10,7 @@
 #include "common/board.h"
 #include "common/topics.h"
 #include "worker/recovery/journal_set.h"
+#include "worker/recovery/start.h"
 
 /* Takes the path of the data directory. */
 #define REPLAY_DROP_COMMAND "logbroker repair --drop-journal --apply '%s'"
@@ -26,8 +27,8 @@ enum replay_verdict {
 };
 
 struct replay_options {
-	bool from_disk, failed;		/* these three: as in struct partition_known */
-	int64_t published_end;
+	enum start_kind start;
+	int64_t durable_end;		/* as in struct partition_known */
 	bool *flush_failed;		/* set to true if a flush caused REPLAY_ERROR; may be NULL */
 };
 

@@ -1,19 +1,12 @@
 /*
  * Opening the logs of a worker's partitions: all of them at its start, and one that has failed again until that works.
  * Owns what is known of a log beforehand, the jobs, and what board and operator are told of their results. When it is
- * tried again is backoff.h's.
- *
- *   the board says                    the log is read     must come back
- *   never open since the start        from the disk       nothing: nobody knows of a force that failed before the start;
- *                                                         as a clean stop has left it, if it is still so
- *   open                              as the cache is     the high watermark; released by a worker that lives: as it says
- *   open, a force was under way       from the disk       the durable end: nobody has seen how it ended
- *   failed                            from the disk       the durable end; and what is behind it is written once more
+ * tried again is backoff.h's. The kinds of start are in recovery/start.h.
  *
  * A failed log is read up to its durable end until another one takes its place. Nothing but a log that could be opened
  * ends the state "failed" on the board, so that no later process believes the page cache.
  *
- * A log that awaits space is "open, a force was under way" on the board. It serves reads until a later attempt replaces it.
+ * A log that awaits space counts as flushing on the board. It serves reads until a later attempt replaces it.
  */
 #ifndef WORKER_OPENING_H
 #define WORKER_OPENING_H

@@ -58,14 +58,13 @@ copy_aside(int dir_fd, const struct journal_entry *run)
 }
 
 /*
- * With from_disk, replay also flushes records that are already in the segment. Their journal entries would no longer apply if
+ * As at a cold start, replay also flushes records that are already in the segment. Their journal entries would no longer apply if
  * repair gave the log a new identity.
  */
 static enum replay_verdict
 restore_run(int data_fd, int dir_fd, const struct journal_entry *run)
 {
-	enum replay_verdict verdict = replay_apply(data_fd, run,
-	    &(struct replay_options){ .from_disk = true, .published_end = -1 });
+	enum replay_verdict verdict = replay_apply(data_fd, run, &(struct replay_options){ .start = START_COLD });
 
 	if (verdict == REPLAY_GAP || verdict == REPLAY_NO_SEGMENT)
 		return copy_aside(dir_fd, run) == 0 ? verdict : REPLAY_ERROR;
