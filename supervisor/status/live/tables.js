@@ -205,14 +205,20 @@ class PagedTable {
 	}
 
 	/**
-	 * The buttons are below the rows, and on a phone a page is several screens long.
+	 * The buttons are below the rows, and on a phone a page is several screens long. So a tap shows the top of the new
+	 * page, and the focus moves there too. With the keyboard, the button keeps the focus and stays in view.
 	 * @param {number} step
 	 */
 	turnPage(step) {
 		const { page } = this.view;
 		this.show({ page: page + step });
-		if (this.view.page !== page && this.section.getBoundingClientRect().top < 0)
+		const pressed = this.section.querySelector("nav :focus-visible");
+		if (pressed) {
+			pressed.scrollIntoView({ block: "nearest" });
+		} else if (this.view.page !== page && this.section.getBoundingClientRect().top < 0) {
 			this.section.scrollIntoView();
+			find(".scroll", this.section).focus({ preventScroll: true });
+		}
 	}
 
 	selectRows() {
