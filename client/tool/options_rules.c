@@ -105,6 +105,8 @@ find_contradiction(const struct verb *verb, const struct options *options)
 		return "this verb talks to the broker's control socket: --control PATH instead of -b";
 	if (options->watch ? options->check || options->serving : options->check && options->serving)
 		return "--watch, --check and --serving cannot be combined; choose one";
+	if (options->forget != NULL && options->summary)
+		return "--forget and --summary cannot be combined; choose one";
 	if (verb->bit == VERB_RESTART_WORKER && options->all == (options->operand_count > 0))
 		return "restart-worker needs the number of one worker, or --all";
 	if (verb->bit == VERB_TRIM && options->all == (options->before_offset >= 0 || options->before_ms >= 0))

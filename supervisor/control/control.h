@@ -37,6 +37,8 @@ void control_free(struct control *control);
  *
  *   GET /clients                                   see readers.h
  *
+ *   POST /forget?reader=PATTERN                    see gone_forget; 404 if nothing matches
+ *
  *   POST /flush                                    asks each worker for a flush, and answers at once like /paths
  *
  *   POST /trim                                     see trimming.h

@@ -39,6 +39,19 @@ readers_sum(struct pages_readers *sums, const struct pages_view *view)
 	}
 }
 
+/* A follower from before the start has no peer. */
+static const char *
+describe_peer(const struct roster_entry *entry, char *text)
+{
+	return entry->connection != 0 ? roster_describe(&entry->peer, text) : "-";
+}
+
+static const char *
+name_protocol(const struct roster_entry *entry)
+{
+	return entry->connection == 0 ? "-" : entry->peer.is_http ? "http" : "native";
+}
+
 int64_t
 readers_check(const struct pages_view *view)
 {
@@ -58,7 +71,7 @@ readers_check(const struct pages_view *view)
 			snprintf(pid, sizeof(pid), " (pid %d)", (int)entry.peer.pid);
 		log_warning("%s/%d: the log start %" PRId64 " has overtaken reader %s%s%s%s at offset %" PRId64 "; its unread "
 		    "records are removed", topic->name, (int)(entry.partition - topic->first_number), slot.log_start,
-		    roster_describe(&entry.peer, peer), pid, entry.name[0] != '\0' ? " named " : "", entry.name, entry.position);
+		    describe_peer(&entry, peer), pid, entry.name[0] != '\0' ? " named " : "", entry.name, entry.position);
 	}
 	if (fresh > LOGGED_READERS)
 		log_warning("overtaken readers not logged: %" PRId64 "; run logbroker clients", fresh - LOGGED_READERS);
@@ -75,8 +88,8 @@ put_row(struct page *page, const struct pages_view *view, const struct topic *to
 
 	counters_read_slot(view, topic, partition, &slot);
 	page_print(page, "%s %s %d %" PRId64 " %s %s %d %" PRId64 " %" PRId64 " %.1f %" PRId64 "%s\n", reads ? "read" : "write",
-	    topic->name, (int)partition, entry->connection, entry->peer.is_http ? "http" : "native",
-	    roster_describe(&entry->peer, peer), (int)entry->peer.pid, reads ? entry->position : -1,
+	    topic->name, (int)partition, entry->connection, name_protocol(entry),
+	    describe_peer(entry, peer), (int)entry->peer.pid, reads ? entry->position : -1,
 	    reads ? MAX(slot.high_watermark, entry->position) - entry->position : -1,
 	    entry->records_per_s, entry->idle_ns / CLOCK_NS_PER_MS, entry->needs < slot.log_start ? " overtaken" : "");
 	if (entry->name[0] != '\0')

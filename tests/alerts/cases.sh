@@ -104,6 +104,10 @@ quiet CheckpointReportStale 17 'the cron line fails for five minutes' logbroker_
 warns CheckpointReportIncomplete 17 'a position stays beyond the end' logbroker_checkpoint_report_incomplete 1x17
 quiet CheckpointReportIncomplete 17 'a partition opens after five minutes' logbroker_checkpoint_report_incomplete '1x5 stale'
 
+gone='logbroker_gone_follower_lag_records{topic="t",reader="a"}'
+warns FollowerGone 17 'a follower stays away from one record' "$gone" '_ 1x16'
+quiet FollowerGone 20 'a deployment takes ten minutes' "$gone" '100+100x9 stale'
+
 # The consumer reads partition 0. In some cases, the topic also has partition 1.
 total='logbroker_reader_lag_records{reader="a"}' idle='logbroker_reader_idle_seconds{reader="a"}'
 end1="$end{partition=\"1\"}"

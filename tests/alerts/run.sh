@@ -105,14 +105,17 @@ broker_and_tool_write_valid_metrics() {
 	printf '[broker]\nlisten = 127.0.0.1:0\nhttp = 127.0.0.1:0\ncontrol = %s\ndata_dir = %s\nworkers = 2\n' \
 	    "$PWD/control.sock" "$PWD/data" >broker.ini
 	printf 'show_readers = yes\nmax_backup_age = 5min\n[topics]\nt = 2\n[gateway]\nlisten = 127.0.0.1:0\n' >>broker.ini
+	mkdir data
+	echo "t 1 dead\"\\ 0 $EPOCHSECONDS" >data/followers.seen
 	logsupervisor -f broker.ini 2>broker.err &
 	broker=$!
 	await grep -qs '^gateway:' broker.err
 	await curl -fs --noproxy '*' "http://$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)/topics/t/records?reader=a"
 	curl -fsS --noproxy '*' --unix-socket control.sock -X POST 'http://localhost/backup?copied_bytes=1&total_bytes=2'
-	curl -fsS --noproxy '*' -o "$metrics" "http://$(sed -n 's/^ready:.* http=\([^ ]*\).*/\1/p' broker.err)/metrics"
 	local address name=$'a "b"\n\\\xff'
 	address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' broker.err)
+	logbroker -b "$address" produce t/1 <<<unread
+	curl -fsS --noproxy '*' -o "$metrics" "http://$(sed -n 's/^ready:.* http=\([^ ]*\).*/\1/p' broker.err)/metrics"
 	printf 'logbroker checkpoint 1\ntopic t\npartition 0 0\npartition 1 0\nend\n' | tee plain >"$name"
 	sed 's/^partition 1 0/partition 1 9/' plain >beyond
 	has_status 3 logbroker -b "$address" topics -o prometheus --checkpoint plain --checkpoint "$name" --checkpoint beyond \
@@ -259,6 +262,63 @@ prometheus_alerts_for_a_stopped_job_and_not_for_a_quiet_topic() {
 	stop_broker
 }
 
+# is_waiting NAME
+is_waiting() {
+	logbroker clients --summary -o json | jq -e "any(.reader == \"$1\" and .idle_seconds == 0)" >/dev/null
+}
+
+is_unlisted_a_minute_later() {
+	pass_time 61
+	logbroker clients --summary -o json | jq -e "all(.reader != \"$1\")" >/dev/null
+}
+
+# follower_alerts_are 'STATE: SUMMARY'
+follower_alerts_are() {
+	curl -fs --noproxy '*' "http://${address%:*}:9090/api/v1/alerts" |
+	    jq -r '.data.alerts[] | select(.labels.alertname == "LogbrokerFollowerGone") | "\(.state): \(.annotations.summary)"' \
+	    >alerts.err && [ "$(<alerts.err)" = "$1" ]
+}
+
+supervisor_with_pages() {
+	sed -i "s/^http = off/http = ${address%:*}:9093/" broker.ini
+	supervisor_with_fake_clock "$@"
+}
+
+# The broker's clocks are fake, but that of Prometheus is not. So the rule waits for 2 seconds instead of 15 minutes.
+prometheus_alerts_for_a_dead_follower_and_not_for_a_nightly_job() {
+	local address='' url host follower
+	pass_time 0
+	topics=$'orders = 2\n[gateway]\nlisten = 127.0.0.1:0' broker_keys='show_readers = yes' supervisor=supervisor_with_pages \
+	    start_broker
+	await grep -q '^gateway:' broker.err
+	url=http://$(grep -oP '^gateway: address=\K\S+' broker.err)/topics/orders host=${address%:*}
+	sed '/alert: LogbrokerFollowerGone/,/for:/ s/for: 15m/for: 2s/' "$rules" >rules.yml
+	cat >prometheus.yml <<-END
+	global: {scrape_interval: 1s, evaluation_interval: 200ms}
+	rule_files: [rules.yml]
+	scrape_configs: [{job_name: logbroker, static_configs: [{targets: ["$host:9093"]}]}]
+	END
+	prometheus --config.file prometheus.yml --storage.tsdb.path tsdb --web.listen-address "$host:9090" 2>prometheus.err &
+	export PYTHONPATH=$top/client/python
+	python3 -B "$top/tests/alerts/programs/consumer.py" "$url" mailer quick 0 1 2>mailer.err &
+	follower=$!
+	for _ in {1..45}; do
+		await is_waiting mailer
+		pass_time 8
+	done
+	await is_waiting mailer
+	kill $follower
+	await is_unlisted_a_minute_later mailer
+	seq 5 | logbroker produce orders/0
+	python3 -Bc 'import logbroker, sys; logbroker.Topic(sys.argv[1]).consumer("nightly", until="now").run(id)' "$url" 2>job.err
+	seq 2 | logbroker produce orders/1
+	await eval 'pass_time 61; logbroker clients --summary | grep "nightly (gone)" >/dev/null'
+	await follower_alerts_are "firing: mailer is gone, with 7 unread records in orders on $host:9093"
+	logbroker clients --forget mailer >forget.err
+	await follower_alerts_are ''
+	stop_broker
+}
+
 # require PATTERN: a line of /metrics begins with it.
 require() {
 	grep -qE "^$1" "$metrics" || { echo "error: /metrics has no line that matches $1"; return 1; }
@@ -311,6 +371,7 @@ check a_consumer_that_never_ran_is_absent
 check a_restart_or_a_long_linger_raises_no_alert
 check the_manuals_rules_notice_a_missing_report
 check prometheus_alerts_for_a_stopped_job_and_not_for_a_quiet_topic
+check prometheus_alerts_for_a_dead_follower_and_not_for_a_nightly_job
 check rules_use_only_real_names
 check dashboard_uses_only_real_names
 finish

@@ -8,7 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/types.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
@@ -314,14 +316,20 @@ expect_values(const char *text, const char *section)
 		}
 }
 
-/* Some metrics and members exist only for a reader or a backup. */
+/* Some metrics and members exist only for a reader, a gone follower or a backup. */
 static void
 start_with_reader(void)
 {
 	struct web control = { 0 };
+	char path[BROKER_PATH_BYTES + 32], line[64];
 
-	broker_start(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1,
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\nu = 1\n", .workers = 1,
 	    .broker = "show_readers = yes\nmax_backup_age = 1h\n", .gateway = "" });
+	ck_assert_int_eq(mkdir(broker.data_dir, 0750), 0);
+	snprintf(path, sizeof(path), "%s/followers.seen", broker.data_dir);
+	procs_write_file(path, line, (size_t)snprintf(line, sizeof(line), "u 0 dead 0 %lld\n", (long long)time(NULL)));
+	broker_restart(&broker, NULL);
+	web_expect_answer("POST /topics/u/0", "", "unread", 204, NULL);
 	control.fd = wire_connect_unix(broker.control_path);
 	ck_assert_int_eq(web_ask(&control, "POST /backup?copied_bytes=1&total_bytes=2&problems=behind", NULL, NULL), 200);
 	web_close(&control);

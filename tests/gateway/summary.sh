@@ -97,7 +97,7 @@ a_named_reader_that_left_with_a_lag_stays_until_it_returns() {
 	logbroker clients --summary | grep -qE '^t +31 +0 of 4 .* billing \(gone\) \(overtaken\)$'
 	get gateway 'topics/t/1?offset=21&reader=billing' >records
 	logbroker clients --summary -o json | grep -q '"lag":10,"partitions":1,.*"overtaken":false,"gone":true'
-	logbroker reload >reload.err
+	logbroker clients --forget billing >forget.err
 	logbroker clients -o jsonl >clients.err
 	has_status 1 grep -q '"gone":true' clients.err
 }

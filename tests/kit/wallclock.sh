@@ -2,7 +2,8 @@
 # Fakes the wall clock of the brokers that shell.sh starts. They also preload $other_preload.
 
 supervisor_with_fake_clock() {
-	WALLCLOCK_FILE=$PWD/clock LD_PRELOAD="${build:?}/tests/faults/wallclock.so ${other_preload:-}" \
+	WALLCLOCK_FILE=$PWD/clock CLOCKHOLD_FILE=$PWD/clockhold \
+	    LD_PRELOAD="${build:?}/tests/faults/wallclock.so ${other_preload:-}" \
 	    ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0 exec logsupervisor "$@"
 }
 
@@ -37,4 +38,16 @@ shift_clock() {
 	printf %b "$bytes" 1<>clock
 	# shellcheck disable=SC2034 # start_broker reads it
 	supervisor=supervisor_with_fake_clock
+}
+
+# pass_time SECONDS: moves the wall clock and the monotonic clock forward. The first call must precede start_broker.
+pass_time() {
+	local bits bytes=''
+	passed_s=$((${passed_s:-0} + $1))
+	shift_clock $passed_s
+	for bits in {0..56..8}; do
+		printf -v bytes '%s\\x%02x' "$bytes" $((passed_s * 1000000000 >> bits & 255))
+	done
+	# This is offset_ns in tests/kit/clockhold.h.
+	printf %b "$bytes" | dd of=clockhold bs=8 seek=2 iflag=fullblock conv=notrunc status=none
 }

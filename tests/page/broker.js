@@ -10,6 +10,7 @@ export const build = process.env.LOGBROKER_BUILD;
 
 export class Broker {
 	http = "127.0.0.1:0";
+	passedSeconds = 0;
 
 	/**
 	 * Starts a broker that ends with the test.
@@ -72,6 +73,42 @@ export class Broker {
 		await fs.writeFile(`${this.directory}/flush.crawl`, "");
 	}
 
+	/** Restarts the broker with the clocks of passTime; see tests/faults/wallclock.c. */
+	async restartWithFakeClocks() {
+		await this.stop();
+		await this.passTime(0);
+		await this.start({ env: { ...process.env, LD_PRELOAD: `${build}/tests/faults/wallclock.so`,
+			WALLCLOCK_FILE: `${this.directory}/clock`, CLOCKHOLD_FILE: `${this.directory}/clockhold` } });
+	}
+
+	/** @param {number} seconds */
+	async passTime(seconds) {
+		const passed = BigInt(this.passedSeconds += seconds);
+		// The second number is offset_ns in tests/kit/clockhold.h.
+		for (const [name, number, position] of [["clock", passed, 0], ["clockhold", passed * 10n ** 9n, 16]]) {
+			await using file = await fs.open(`${this.directory}/${name}`, fs.constants.O_WRONLY | fs.constants.O_CREAT);
+			await file.write(BigInt64Array.of(number), 0, 8, position);
+		}
+	}
+
+	/**
+	 * Starts a consumer of the library for Node.js, which ends with the test.
+	 * @param {import("node:test").TestContext} test
+	 * @param {string} name
+	 * @param {string} topic
+	 * @param {{until?: string}} options
+	 */
+	async consume(test, name, topic, options = {}) {
+		const { gateway } = await (await fetch(`${this.url}status.json`)).json();
+		const library = `${import.meta.dirname}/../../client/node/index.cjs`;
+		const program = `const [, library, url, directory, options] = process.argv;
+			new (require(library).Topic)(url).consumer(directory, JSON.parse(options)).run(() => {});`;
+		const consumer = spawn(process.execPath, ["-e", program, library, `http://${gateway.listen[0]}/topics/${topic}`,
+			`${this.directory}/${name}`, JSON.stringify(options)], { stdio: "ignore" });
+		test.after(() => consumer.kill("SIGKILL"));
+		return consumer;
+	}
+
 	async speedUpDisk() {
 		await fs.rm(`${this.directory}/flush.crawl`);
 	}
@@ -119,14 +156,17 @@ export class Broker {
 	}
 
 	async restartWorkers() {
-		await promisify(execFile)(`${build}/logbroker`,
-			["restart-worker", "--control", `${this.directory}/control`, "--all"]);
+		await this.control("restart-worker", "--all");
+	}
+
+	/** @param {string[]} words */
+	async control(...words) {
+		await promisify(execFile)(`${build}/logbroker`, [...words, "--control", `${this.directory}/control`]);
 	}
 
 	/** @param {string} topic */
 	async trim(topic) {
-		await promisify(execFile)(`${build}/logbroker`,
-			["trim", "--control", `${this.directory}/control`, topic, "--all", "--apply"]);
+		await this.control("trim", topic, "--all", "--apply");
 	}
 
 	/**

@@ -1,9 +1,11 @@
 // The live page against real brokers. A proxy supplies the values that a test cannot make a broker report.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { connect } from "node:net";
 import { after, describe, it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Broker, build } from "./broker.js";
 import { PHONE, browser, readRow, see, takeScreenshot, withPage } from "./browser.js";
 
@@ -64,6 +66,22 @@ function multiplyTopics(body) {
 		({ ...status.partitions[0], topic: `t${i}`, readers: 1, reader_lag: i,
 			writes_refused: i < 400 ? null : "inodes" }));
 	return JSON.stringify({ ...status, partitions });
+}
+
+/**
+ * Waits until the broker's row of a reader passes a test. Before each look, `seconds` pass on the broker's clocks.
+ * @param {Broker} broker
+ * @param {string} name
+ * @param {(row: object | undefined) => boolean} passes
+ */
+async function awaitReader(broker, name, passes, seconds = 0) {
+	for (const deadline = Date.now() + 60000; Date.now() < deadline; await sleep(100)) {
+		await broker.passTime(seconds);
+		const { consumers } = await (await fetch(`${broker.url}status.json`)).json();
+		if (passes(consumers.find((row) => row.reader === name)))
+			return;
+	}
+	assert.fail(`${name} did not pass ${passes}`);
 }
 
 // With all pages open at once, a busy machine runs into the timeouts.
@@ -147,6 +165,112 @@ describe("the live page", { concurrency: 6 }, () => {
 		await withPage(await startProxy(test, broker, edits), {}, async (page) => {
 			assert.match(await page.textContent("#sentence"), /unread records of events\/0 were removed/);
 			await see(page, "#details", "the disk will be full in about 40 minutes");
+		});
+	});
+
+	it("puts a crash before a forecast", async (test) => {
+		const broker = await Broker.create(test, "events = 1");
+		const edits = {
+			"status.json": (body) => body.replace(/"data_free_bytes":\d+/, '"data_free_bytes":1e10'),
+			"history.json": (body) => fillHistory(body).replace('"written_bytes":[0]', '"written_bytes":[1e9]'),
+		};
+		await withPage(await startProxy(test, broker, edits), {}, async (page) => {
+			await see(page, "#sentence", "the disk will be full");
+			process.kill((await (await fetch(`${broker.url}status.json`)).json()).workers[0].pid, "SIGKILL");
+			await see(page, "#workers tbody", "serving1 killed");
+			assert.match(await page.textContent("#sentence"), /^Serving, but worker 0 crashed at/);
+			await see(page, "#details", "the disk will be full");
+		});
+	});
+
+	it("keeps the focus in view after Next, for keys and for the mouse", async (test) => {
+		const broker = await Broker.create(test, "events = 110");
+		await withPage(broker.url, { viewport: { width: 1280, height: 600 } }, async (page) => {
+			const expectFocusInView = async (first) => {
+				await see(page, FIRST_ROW, `events/${first}`);
+				const { y } = await page.locator("#partitions :focus").boundingBox();
+				assert.ok(y >= 0 && y < 600, `the focus is at ${y}`);
+			};
+			await page.click("#partitions .next");
+			await expectFocusInView(25);
+			await page.keyboard.press("Tab");
+			await page.focus("#partitions .next");
+			for (const first of [50, 75, 100]) {
+				await page.keyboard.press("Enter");
+				await expectFocusInView(first);
+			}
+			await page.keyboard.press("Shift+Tab");
+			await page.keyboard.press("Enter");
+			await expectFocusInView(75);
+		});
+	});
+
+	it("names a follower that died on a quiet topic, with its growing lag, also after a reload and a restart", async (test) => {
+		const broker = await Broker.create(test, "orders = 2\n[gateway]\nlisten = 127.0.0.1:0", "show_readers = yes");
+		await broker.restartWithFakeClocks();
+		const mailer = await broker.consume(test, "mailer", "orders");
+		// A waiting follower is not idle. The steps are shorter than its requests.
+		for (let i = 0; i < 45; i++) {
+			await awaitReader(broker, "mailer", (row) => row?.idle_seconds === 0);
+			await broker.passTime(8);
+		}
+		await awaitReader(broker, "mailer", (row) => row?.idle_seconds === 0);
+		mailer.kill("SIGKILL");
+		await awaitReader(broker, "mailer", (row) => row === undefined, 61);
+		await withPage(broker.url, {}, async (page) => {
+			const seeLag = (records) => see(page, "#sentence",
+				new RegExp(`^Serving, but follower mailer has been gone for .*, with ${records} in orders\\.$`));
+			await see(page, "#health.good", "Healthy");
+			await broker.produce("orders", 0, 1);
+			await seeLag("1 unread record");
+			await broker.control("reload");
+			await broker.produce("orders", 1, 2);
+			await seeLag("3 unread records");
+			await broker.restartWithFakeClocks();
+			await broker.produce("orders", 1, 4000);
+			await seeLag("4,003 unread records");
+			await see(page, "#advice", "logbroker clients --forget NAME");
+			await see(page, FIRST_CONSUMER, /^mailergoneorders4,003/);
+			await takeScreenshot(page, "gone-follower");
+			await broker.control("clients", "--forget", "mail*");
+			await see(page, "#health.good", "Healthy");
+		});
+	});
+
+	it("raises no alarm for a nightly job between its runs", async (test) => {
+		const broker = await Broker.create(test, "orders = 1\n[gateway]\nlisten = 127.0.0.1:0", "show_readers = yes");
+		await broker.restartWithFakeClocks();
+		await broker.produce("orders", 0, 10);
+		await withPage(broker.url, {}, async (page) => {
+			for (const records of [100, 200]) {
+				const job = await broker.consume(test, "nightly", "orders", { until: "now" });
+				assert.deepEqual(await once(job, "exit"), [0, null]);
+				await broker.produce("orders", 0, records);
+				await awaitReader(broker, "nightly", (row) => row?.lag >= records && !row.gone);
+				await awaitReader(broker, "nightly", (row) => row?.gone, 3600);
+				await see(page, FIRST_CONSUMER, new RegExp(`^nightlygoneorders${records / 100}\\d\\d`));
+				await see(page, "#health.good", "Healthy");
+			}
+		});
+	});
+
+	it("lists several gone followers on a phone, as text, and without names unless show_readers is on", async (test) => {
+		const broker = await Broker.create(test, "orders = 1");
+		const names = ["<b>bold</b>&amp;", ..."bcdefg"];
+		await broker.produce("orders", 0, 10);
+		await broker.stop();
+		await writeFile(`${broker.directory}/data/followers.seen`,
+			names.map((name, i) => `orders 0 ${name} ${i} ${Math.round(Date.now() / 1000) - 7200}\n`).join(""));
+		await broker.start();
+		await withPage(broker.url, PHONE, async (page) => {
+			await see(page, "#sentence", "a follower has been gone for 2 hours, with 10 unread records in orders");
+			assert.doesNotMatch(await page.content(), /bold/);
+			await broker.stop();
+			broker.setting = "show_readers = yes";
+			await broker.start();
+			await see(page, "#sentence", `follower ${names[0]} has been gone`);
+			await see(page, "#details", /follower e has been gone[^f]*for[^f]*7 followers are gone in all$/);
+			await takeScreenshot(page, "gone-followers-phone");
 		});
 	});
 

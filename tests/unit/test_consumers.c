@@ -49,7 +49,7 @@ static void
 tear_down(void)
 {
 	roster_expire_http(INT64_MAX);
-	gone_forget(&gone);
+	gone_free(&gone);
 	topics_free(&topics);
 	close(sockets[0]);
 	close(sockets[1]);
@@ -248,6 +248,143 @@ START_TEST(the_newest_gone_names_stay)
 }
 END_TEST
 
+/* It waits at the end for `seconds` from the view's time on, and is still connected. */
+static struct roster_ticket
+add_follower(const char *name, int partition, int seconds)
+{
+	struct roster_ticket ticket = { .socket = sockets[0], .is_http = true };
+
+	roster_set_name(&ticket, name, view.now_ns);
+	ticket.follows = true;
+	roster_note_read(&ticket, partition, slots[partition].high_watermark, ROSTER_WAITING, view.now_ns);
+	gone_update(&view);
+	view.now_ns += seconds * (int64_t)CLOCK_NS_PER_S;
+	gone_update(&view);
+	return ticket;
+}
+
+static void
+pass_time(int seconds)
+{
+	view.now_ns += seconds * (int64_t)CLOCK_NS_PER_S;
+	gone_update(&view);
+}
+
+static void
+ignore_name(void *, const struct topic *, const char *)
+{
+}
+
+START_TEST(a_follower_is_reported_from_a_minute_to_a_week_after_it_left)
+{
+	roster_remove(add_follower("x", 0, GONE_FOLLOWING_S).root);
+	pass_time(1);
+	expect_rows("");
+	slots[0].high_watermark += 2;
+	pass_time(GONE_RETURN_S - 2);
+	ck_assert_uint_eq(gone.follower_count, 0);
+	pass_time(1);
+	ck_assert_uint_eq(gone.follower_count, 1);
+	ck_assert_int_eq(gone.followers[0].lag, 2);
+	pass_time(GONE_FOLLOWER_KEEP_S - GONE_RETURN_S - 1);
+	ck_assert_uint_eq(gone.follower_count, 1);
+	pass_time(1);
+	ck_assert_uint_eq(gone.count, 0);
+}
+END_TEST
+
+START_TEST(short_visits_do_not_add_up_to_a_follower)
+{
+	for (int i = 0; i < 3; i++) {
+		roster_remove(add_follower("x", 0, GONE_FOLLOWING_S - 1).root);
+		slots[0].high_watermark++;
+		pass_time(3600);
+		ck_assert_uint_eq(gone.follower_count, 0);
+	}
+}
+END_TEST
+
+START_TEST(a_job_that_runs_for_hours_is_no_follower)
+{
+	struct roster_ticket ticket = add_reader((struct reader){ "x", 0, 9, 0, false });
+
+	pass_time(0);
+	roster_note_read(&ticket, 0, END - 1, ROSTER_ACTIVE, AGO(-7200));
+	pass_time(7200);
+	roster_remove(ticket.root);
+	pass_time(3600);
+	expect_rows("consumer a 0 4 1 0.0 3600000\nname x\ngone\n");
+	ck_assert_uint_eq(gone.follower_count, 0);
+}
+END_TEST
+
+START_TEST(a_share_that_has_just_left_does_not_hide_a_dead_one)
+{
+	struct roster_ticket other = add_follower("x", 1, 0);
+
+	roster_remove(add_follower("x", 0, GONE_FOLLOWING_S).root);
+	pass_time(3600);
+	roster_remove(other.root);
+	slots[0].high_watermark += 3;
+	slots[1].high_watermark += 50;
+	pass_time(1);
+	ck_assert_uint_eq(gone.follower_count, 1);
+	ck_assert_int_eq(gone.followers[0].lag, 3);
+}
+END_TEST
+
+/* Only the names that have followed for long enough push out the oldest follower. */
+START_TEST(names_that_are_used_once_push_out_no_follower)
+{
+	char name[ROSTER_NAME_BYTES + 1];
+
+	for (int i = 0; i <= 130; i++) {
+		snprintf(name, sizeof(name), "r%d", i);
+		roster_remove(add_follower(name, 0, i == 0 || _i == 1 ? GONE_FOLLOWING_S : 1).root);
+		slots[0].high_watermark++;
+	}
+	pass_time(GONE_RETURN_S);
+	ck_assert_uint_eq(gone.follower_count, _i == 1 ? GONE_NAMES : 1);
+	ck_assert_int_eq(gone.followers[0].lag, _i == 1 ? GONE_NAMES : 131);
+}
+END_TEST
+
+/* 150 followers were present at a crash, and only the last one stays away. The log start has passed their saved positions. */
+START_TEST(after_a_start_any_number_of_followers_may_return)
+{
+	char name[ROSTER_NAME_BYTES + 1];
+
+	for (int i = 0; i < 150; i++) {
+		snprintf(name, sizeof(name), "r%03d", i);
+		gone_add_place(&view, &(struct gone_place){ .topic = &topics.list[1], .name = name, .position = START - 1 });
+	}
+	pass_time(GONE_RETURN_S - 1);
+	ck_assert_int_eq(readers_check(&view), 0);
+	for (int i = 0; i < 149; i++) {
+		snprintf(name, sizeof(name), "r%03d", i);
+		add_follower(name, 4, 0);
+	}
+	pass_time(1);
+	ck_assert_uint_eq(gone.follower_count, 1);
+	ck_assert_int_eq(readers_check(&view), 1);
+}
+END_TEST
+
+/* The roster keeps the closed connection for another minute. */
+START_TEST(a_follower_can_be_forgotten_as_soon_as_it_disconnects)
+{
+	struct roster_ticket ticket = add_follower("old-1", 0, GONE_FOLLOWING_S);
+
+	ck_assert_uint_eq(gone_forget(&view, "old-*", NULL, ignore_name, NULL), 0);
+	roster_close_http(&ticket, view.now_ns);
+	ck_assert_uint_eq(gone_forget(&view, "old-*", NULL, ignore_name, NULL), 1);
+	slots[0].high_watermark++;
+	pass_time(1);
+	pass_time(ROSTER_CLOSED_S);
+	ck_assert_uint_eq(gone.count, 0);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -264,5 +401,12 @@ main(void)
 	tcase_add_loop_test(tests, a_loss_shows_without_a_pause_and_counts_once, 0, 3);
 	tcase_add_test(tests, the_old_row_of_a_reader_that_has_returned_is_neither_overtaken_nor_kept);
 	tcase_add_test(tests, the_newest_gone_names_stay);
+	tcase_add_test(tests, a_follower_is_reported_from_a_minute_to_a_week_after_it_left);
+	tcase_add_test(tests, short_visits_do_not_add_up_to_a_follower);
+	tcase_add_test(tests, a_job_that_runs_for_hours_is_no_follower);
+	tcase_add_test(tests, a_share_that_has_just_left_does_not_hide_a_dead_one);
+	tcase_add_test(tests, after_a_start_any_number_of_followers_may_return);
+	tcase_add_test(tests, a_follower_can_be_forgotten_as_soon_as_it_disconnects);
+	tcase_add_loop_test(tests, names_that_are_used_once_push_out_no_follower, 0, 2);
 	return unit_run(suite);
 }
