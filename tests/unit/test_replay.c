@@ -683,6 +683,48 @@ add_fault_tests(TCase *tests)
 	tcase_add_test(tests, a_frame_makes_nothing_durable_in_a_log_that_failed_meanwhile);
 }
 
+static int (*real_open)(int dir_fd, const char *name, int flags, mode_t mode);
+static int direct_opens;
+
+/* The file "disk" is the journal as a direct read sees it. */
+static int
+open_disk_or_cache(int dir_fd, const char *name, int flags, mode_t mode)
+{
+	if ((flags & O_DIRECT) == 0 || strcmp(name, journal.name) != 0)
+		return real_open(dir_fd, name, flags, mode);
+	direct_opens++;
+	return real_open(dir_fd, "disk", flags & ~O_DIRECT, mode);
+}
+
+/* The last frame is only in the page cache. With `_i` 1 the log is renamed, and with 2 the cache shows damage. */
+START_TEST(the_journal_of_a_peer_is_read_from_the_disk_only_if_the_cache_shows_a_need)
+{
+	char disk[2 * LOGKIT_PATH_BYTES];
+	size_t bytes;
+	uint8_t *image = logkit_read_file(file, &bytes);
+
+	snprintf(disk, sizeof(disk), "%s/disk", kit.data_path);
+	logkit_write_file(disk, image, bytes);
+	free(image);
+	ck_assert(journal_record());
+	logkit_close(&kit);
+	ck_assert(_i != 1 || renameat(kit.data_fd, "t-0", kit.data_fd, "u-0") == 0);
+	if (_i == 2)
+		logkit_flip(file, BLOCK + JOURNAL_FRAME_HEADER_BYTES);
+	real_open = syscalls.open;
+	syscalls.open = open_disk_or_cache;
+	direct_opens = 0;
+	ck_assert_int_eq(journal_set_read_all(&set, kit.data_fd, &(struct journal_owner){ .broker_id = owner.broker_id }), 0);
+	syscalls.open = real_open;
+	ck_assert_int_eq(direct_opens, _i == 0 ? 0 : 1);
+	ck_assert_uint_eq(set.run_count, _i == 1 ? 1 : 0);
+	if (_i == 1) {
+		ck_assert_int_eq(journal_set_next(&set, "u-0", NULL)->entry.end_offset, END);
+		ck_assert_int_eq(renameat(kit.data_fd, "u-0", kit.data_fd, "t-0"), 0);
+	}
+}
+END_TEST
+
 int
 main(void)
 {
@@ -707,6 +749,7 @@ main(void)
 		tcase_add_test(tests, an_unreadable_journal_keeps_the_log_closed);
 		tcase_add_test(tests, the_journal_waits_for_a_directory_that_was_moved_away);
 		tcase_add_loop_test(tests, a_worker_skips_only_the_journals_of_peers_with_its_broker_id, 0, 3);
+		tcase_add_loop_test(tests, the_journal_of_a_peer_is_read_from_the_disk_only_if_the_cache_shows_a_need, 0, 3);
 	}
 	add_fault_tests(unit_add_case(suite, "faults", UNIT_TIMEOUT_S));
 	return unit_run(suite);

@@ -207,7 +207,13 @@ take_file(struct journal_set *set, int fd, struct journal_file *file)
 }
 
 static int
-add_file(struct journal_set *set, int data_fd, const char *name)
+open_cached(int data_fd, const char *name)
+{
+	return segment_open_regular(data_fd, name, O_RDONLY);
+}
+
+static int
+add_file(struct journal_set *set, int data_fd, const char *name, int (*open_file)(int data_fd, const char *name))
 {
 	struct journal_file *file;
 	int fd;
@@ -219,7 +225,7 @@ add_file(struct journal_set *set, int data_fd, const char *name)
 	snprintf(file->name, sizeof(file->name), "%.*s", JOURNAL_NAME_BYTES - 1, name);
 	if (fnmatch("*.tmp", name, 0) == 0)
 		return 0;
-	fd = direct_open_or_cached(data_fd, name);
+	fd = open_file(data_fd, name);
 	/* Another worker may have removed the file as obsolete. */
 	if (fd == -1)
 		return errno == ENOENT ? 0 : -1;
@@ -283,13 +289,29 @@ drop_unless_renamed(struct journal_set *set, int data_fd, size_t from)
 	return 0;
 }
 
+/*
+ * Returns true if each log of another worker's journal still has its directory. All workers ask this of all journals, so it reads
+ * through the page cache. No record is replayed from that copy, because the cache may show frames that the disk lacks. It hides
+ * none: a direct write evicts the pages that it replaces.
+ */
+static bool
+is_unrelated(int data_fd, const char *name)
+{
+	struct journal_set cached = {};
+	bool is_intact = add_file(&cached, data_fd, name, open_cached) == 0 && cached.files[0].damage_position == -1;
+	bool has_no_runs = is_intact && drop_unless_renamed(&cached, data_fd, 0) == 0 && cached.run_count == 0;
+
+	journal_set_free(&cached);
+	return has_no_runs;
+}
+
 /* The owner reports damage and errors, so they close no partition of the borrower. */
 static int
 borrow_file(struct journal_set *set, int data_fd, const char *name)
 {
 	size_t run_count = set->run_count;
 
-	if (add_file(set, data_fd, name) == -1) {
+	if (add_file(set, data_fd, name, direct_open_or_cached) == -1) {
 		if (file_is_shortage(errno))
 			return -1;
 		set->run_count = run_count;
@@ -312,8 +334,8 @@ add_if_wanted(struct journal_set *set, int data_fd, const char *name, const stru
 	worker = strtol(name + strlen("worker-"), &rest, 10);
 	is_shared = reader == NULL || strtoull(rest + 1, NULL, 16) != reader->broker_id;
 	if (!is_shared && worker != reader->worker)
-		return borrows ? borrow_file(set, data_fd, name) : 0;
-	if (add_file(set, data_fd, name) == -1)
+		return borrows && !is_unrelated(data_fd, name) ? borrow_file(set, data_fd, name) : 0;
+	if (add_file(set, data_fd, name, direct_open_or_cached) == -1)
 		return -1;
 	set->files[set->file_count - 1].is_shared = is_shared;
 	return 0;
@@ -412,7 +434,7 @@ int
 journal_set_read_file(struct journal_set *set, int data_fd, const char *name)
 {
 	*set = (struct journal_set){ 0 };
-	return add_file(set, data_fd, name) == -1 ? fail_reading(set, name) : 0;
+	return add_file(set, data_fd, name, direct_open_or_cached) == -1 ? fail_reading(set, name) : 0;
 }
 
 static bool
