@@ -94,7 +94,7 @@ expect_records(int fd, const char *records)
 	}
 }
 
-/* Neither verify nor repair without --apply changes a file. */
+/* Neither verify nor repair without --apply changes a file. dump fails where they do. */
 static void
 expect_finding(const struct row *row)
 {
@@ -104,6 +104,7 @@ expect_finding(const struct row *row)
 	    "grep -F '%s' $out; done; test \"$sums\" = \"$(cksum *)\"", row->remedy != NULL ? CORRUPT : 0,
 	    row->kind != NULL ? row->kind : "\"findings\":[]");
 	run_in_partition(commands);
+	run_in_partition(row->remedy != NULL ? "exits 6 logbroker dump --framing lines ." : "exits 0 logbroker dump .");
 }
 
 static void
@@ -152,7 +153,38 @@ START_TEST(each_difference_from_the_manifest_has_its_reaction)
 	}
 	produce_at(fd, 8);
 	run_in_partition("exits 0 logbroker verify -o json .; test -s manifest; test ! -e *.log.tmp; ! grep wrong_list $out");
+	run_in_partition("exits 0 logbroker dump .");
 	session_close(fd);
+}
+END_TEST
+
+static const struct {
+	const char *change, *arguments;
+	int code;
+	const char *said;
+} dumps[] = {
+	{ "rm " S0 ".log", "-n 1", CORRUPT, "offsets 0 to 2 are missing" },
+	{ "rm " S0 ".log " S3 ".log", "", CORRUPT, "offsets 0 to 5 are missing" },
+	{ ": >" S0 ".log", "", CORRUPT, "offsets 0 to 2 are missing" },
+	{ "rm " S0 ".log", "--from 3", 0, "" },
+	{ "rm " S6 ".log", "", CORRUPT, "records from offset 6 on are missing" },
+	{ "rm " S3 ".log " S6 ".log", "--from 7", CORRUPT, "records from offset 3 on are missing" },
+	{ "rm " S6 ".log", "-n 6", 0, "" },
+};
+
+START_TEST(dump_names_the_lost_ends_that_its_output_lacks)
+{
+	int fd = session_open(&(struct broker_config){ .log = "segment_bytes = 1KiB\n" });
+	char commands[512];
+
+	for (int i = 0; i < 8; i++)
+		produce_at(fd, i);
+	close(fd);
+	broker_stop(&broker);
+	snprintf(commands, sizeof(commands), "%s; exits %d logbroker dump %s .; grep -F '%s' $out", dumps[_i].change,
+	    dumps[_i].code, dumps[_i].arguments, dumps[_i].said);
+	run_in_partition(commands);
+	broker_end(&broker);
 }
 END_TEST
 
@@ -208,5 +240,7 @@ main(void)
 	}
 	tcase_add_test(unit_add_case(suite, "removal", 120), an_interrupted_removal_is_finished);
 	tcase_add_test(unit_add_case(suite, "read", 120), a_segment_that_a_read_misses_fails_the_check_until_it_leaves_the_log);
+	tcase_add_loop_test(unit_add_case(suite, "dump", 120), dump_names_the_lost_ends_that_its_output_lacks, 0,
+	    sizeof(dumps) / sizeof(dumps[0]));
 	return broker_main(suite);
 }
