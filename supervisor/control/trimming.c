@@ -126,6 +126,25 @@ put_readers(struct page *page, const struct trimming *t, const struct message_tr
 	evbuffer_free(readers);
 }
 
+/* Returns the first record that stays only because the clock has stepped, or -1. */
+static int64_t
+find_unaged(const struct message_trimmed *a)
+{
+	int64_t first = MAX(a->limit, a->old_start);
+
+	return a->outcome == MESSAGE_TRIM_DONE && first < a->dated_limit ? first : -1;
+}
+
+static void
+put_unaged(struct page *page, const struct trimming *t, const struct message_trimmed *a)
+{
+	if (find_unaged(a) != -1)
+		page_print(page, "%s/%d: offsets %" PRId64 " to %" PRId64 " have earlier dates but stay, because sleep, a clock "
+		    "step or a stop of over a week ages no record; to include them, run: logbroker trim %s/%d --before %" PRId64
+		    "\n", t->topic->name, (int)a->partition, find_unaged(a), a->dated_limit - 1, t->topic->name, (int)a->partition,
+		    a->dated_limit);
+}
+
 static void
 put_part_text(struct page *page, const struct trimming *t, const struct message_trimmed *a, const char *why)
 {
@@ -144,6 +163,7 @@ put_part_text(struct page *page, const struct trimming *t, const struct message_
 		    a->new_start == a->old_start ? " (use --all, or set segment_age for finer trims)" : "");
 	else
 		page_print(page, "the log %s at offset %" PRId64 "\n", t->order.apply ? "starts" : "would start", a->new_start);
+	put_unaged(page, t, a);
 	put_readers(page, t, a);
 }
 
@@ -155,6 +175,8 @@ put_part_json(struct page *page, const struct trimming *t, const struct message_
 	if (why == NULL || a->new_start > a->old_start)
 		page_print(page, ",\"limit\":%" PRId64 ",\"old_start\":%" PRId64 ",\"new_start\":%" PRId64 ",\"segments\":%" PRId64
 		    ",\"bytes\":%" PRId64, a->limit, a->old_start, a->new_start, a->segments, a->bytes);
+	if (find_unaged(a) != -1)
+		page_print(page, ",\"dated_limit\":%" PRId64, a->dated_limit);
 	if (why != NULL) {
 		page_put_text(page, ",\"why\":");
 		page_put_json(page, why);

@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/kit/admin.h"
 #include "tests/kit/clockhold.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
@@ -187,6 +188,24 @@ START_TEST(a_trim_counts_downtime_but_no_step)
 }
 END_TEST
 
+/* To the broker, a sleep is a step of the wall clock. */
+START_TEST(a_trim_names_the_records_that_a_sleep_has_not_aged)
+{
+	start_broker();
+	boot_after_step(-3);
+	produce(3);
+	step_clock(3);
+	produce(1);
+	admin_run(&broker, "logbroker trim t --before 1d --apply >out; cat out; "
+	    "grep 'offsets 0 to 2 .* sleep.* ages no record; .* logbroker trim t/0 --before 3$' out; "
+	    "logbroker trim t --before 1d -o json | grep '\"dated_limit\":3'; "
+	    "logbroker trim t --before 4d >out; test $(grep -c sleep out) = 0");
+	admin_run(&broker, "logbroker trim t/0 --before 3 --apply | grep 'removed offsets 0 to 2'; "
+	    "logbroker trim t --before 1d >out; test $(grep -c sleep out) = 0");
+	session_end();
+}
+END_TEST
+
 START_TEST(a_boot_with_a_late_clock_ages_no_earlier_record)
 {
 	start_broker();
@@ -259,6 +278,7 @@ main(void)
 	tcase_add_loop_test(tests, a_step_ages_no_record_and_downtime_does, 0, 2 * (sizeof(events) / sizeof(events[0])));
 	tcase_add_loop_test(tests, a_trim_keeps_fresh_records_that_a_late_clock_dated, 0, sizeof(events) / sizeof(events[0]) + 1);
 	tcase_add_test(tests, a_trim_counts_downtime_but_no_step);
+	tcase_add_test(tests, a_trim_names_the_records_that_a_sleep_has_not_aged);
 	tcase_add_test(tests, a_boot_with_a_late_clock_ages_no_earlier_record);
 	tcase_add_loop_test(tests, a_boot_with_the_clock_far_ahead_ages_no_record, 0, 2);
 	tcase_add_test(tests, an_idle_broker_notes_each_hour_that_it_runs);

@@ -61,16 +61,22 @@ set_limit(struct lane *lane, int64_t limit)
 static void
 run_search(struct job *job)
 {
-	search_run(LANE_OF(job, trim.job)->trim.search);
+	const struct trim *trim = &LANE_OF(job, trim.job)->trim;
+
+	search_run(trim->search);
+	if (trim->dated_search != NULL)
+		search_run(trim->dated_search);
 }
 
 static void
 finish_search(struct job *job)
 {
 	struct lane *lane = LANE_OF(job, trim.job);
-	struct search_bounds bounds;
+	struct search_bounds bounds, dated;
 	int error = search_finish(lane->trim.search, &bounds);
 
+	if (lane->trim.dated_search != NULL && search_finish(lane->trim.dated_search, &dated) == 0)
+		lane->trim.answer.dated_limit = dated.lower;
 	if (lane->trim.answer.outcome != MESSAGE_TRIM_DONE)
 		finish_trim(lane, (enum message_trim_outcome)lane->trim.answer.outcome, 0);
 	else if (error != 0)
@@ -83,11 +89,15 @@ finish_search(struct job *job)
 static void
 start_search(struct lane *lane, int64_t time_ms)
 {
-	lane->trim.search = search_begin(lane->log, steps_find_lowest_reading(time_ms));
+	int64_t lowest_ms = steps_find_lowest_reading(time_ms);
+
+	lane->trim.search = search_begin(lane->log, lowest_ms);
 	if (lane->trim.search == NULL) {
 		finish_trim(lane, MESSAGE_TRIM_ERROR, errno);
 		return;
 	}
+	if (lowest_ms < time_ms)
+		lane->trim.dated_search = search_begin(lane->log, time_ms);
 	lane->trim.phase = TRIM_SEARCHING;
 	lane->trim.job = (struct job){ run_search, finish_search, NULL };
 	jobs_submit_read(lane->worker->jobs, &lane->trim.job);

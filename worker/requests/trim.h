@@ -30,6 +30,7 @@ struct trim {
 	struct message_trimmed answer;
 	struct job job;
 	struct search *search;
+	struct search *dated_search;	/* for the time as the clock showed it, if it has stepped since; may be NULL */
 	int roll_error, remove_error;	/* errno, set by the lane's jobs */
 	bool freed;			/* segments were removed since the last attempt to seal */
 	int64_t until_ns;		/* the end of TRIM_REOPENING, or of the wait for a sweep */
