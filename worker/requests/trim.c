@@ -257,15 +257,15 @@ await_wipe(struct lane *lane)
 {
 	struct worker *worker = lane->worker;
 	int error = journaling_check_wipe(worker);
+	bool is_kept;
 
 	if (error == EINPROGRESS)
 		return;
-	if (error != 0 || has_damaged_journal(worker))
+	is_kept = keeps_inherited_journal(worker);
+	if (error != 0 || has_damaged_journal(worker) || (is_kept && !lane_awaits_sweep(worker)))
 		finish_trim(lane, MESSAGE_TRIM_NOT_WIPED, 0);
-	else if (!keeps_inherited_journal(worker))
+	else if (!is_kept)
 		finish_trim(lane, MESSAGE_TRIM_DONE, 0);
-	else if (!lane_awaits_sweep(worker))
-		finish_trim(lane, MESSAGE_TRIM_NOT_WIPED, 0);
 	else if (worker->now_ns >= lane->trim.until_ns)
 		finish_trim(lane, MESSAGE_TRIM_NOT_SWEPT, 0);
 }
