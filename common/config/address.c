@@ -76,6 +76,8 @@ address_parse(const char *text, size_t length, struct settings_address *address)
 	if (strncmp(parts, "unix:", 5) != 0)
 		return *parts == '[' ? parse_v6(parts + 1, address) : parse_host_port(parts, address);
 	address->path = parts + 5;
+	if (address->path[0] == '@')
+		return "is an abstract socket, which any local user could take or reach";
 	if (strlen(address->path) > VALUE_SOCKET_PATH_MAX)
 		return "is too long for a Unix socket (its path has at most 107 bytes)";
 	return *address->path == '\0' ? "names no path" : NULL;

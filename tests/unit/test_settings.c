@@ -972,6 +972,7 @@ START_TEST(listen_addresses)
 		{ "h/x:1", "characters other than" }, { "tcp://h:1", "has more than one ':'" }, { "*:1",
 		    "characters other than" },
 		{ "off", "names no port" }, { "unix:", "names no path" }, { "good:1,bad", "'bad' names no port" },
+		{ "unix:@name", "is an abstract socket" },
 		{ "h:1,H:1", "'H:1' is listed twice" }, { "h:1,i:1,h:1", "'h:1' is listed twice" },
 		{ "[::1]:5,[0:0:0:0:0:0:0:1]:5", "is listed twice" }, { "unix:/a unix:/a", "'unix:/a' is listed twice" },
 		{ "h:1,h:01", "is listed twice" }, { "h:9092;x", "not a number" },
