@@ -10,6 +10,8 @@
 #include "common/config/values.h"
 #include "common/log.h"
 #include "common/service/sandbox.h"
+#include "common/service/systemd.h"
+#include "supervisor/medium.h"
 
 /* Lines for the log, or for plain stderr. */
 struct messages {
@@ -73,6 +75,22 @@ check_data(const struct settings *settings, const char *path, FILE *errors, FILE
 	return status;
 }
 
+/* Tests and first steps may run in memory, so only a service is refused for that. --dev keeps nothing anyway. */
+static int
+check_medium(const struct options *options, const struct settings *settings, FILE *errors, FILE *warnings)
+{
+	bool is_service = !options->check && systemd_notify_socket() != nullptr;
+
+	if (options->dev)
+		return 0;
+	if (medium_check_mount(settings, options->config, errors) == -1)
+		return -1;
+	if (is_service)
+		return medium_check_memory(settings, options->config, errors);
+	medium_check_memory(settings, options->config, warnings);
+	return 0;
+}
+
 /* "logsupervisor -T" in a shell sees other limits than the service does. */
 static void
 log_limits(const struct settings *settings)
@@ -106,6 +124,9 @@ read_and_check(const struct options *options, struct settings *settings, FILE *e
 	if (options->verbose)
 		settings->log_level = LOG_DEBUG;
 	log_open("supervisor", (enum log_level)settings->log_level);
+	/* First, because the other checks would judge the wrong directory. A retry can succeed, so this is no EX_CONFIG. */
+	if (check_medium(options, settings, errors, warnings) == -1)
+		return EXIT_FAILURE;
 	if (options->check) {
 		settings_check_start(settings, options->config);
 		settings_check_retention(settings, options->config);

@@ -9,10 +9,11 @@ START_TEST(a_pending_restart_is_shown_until_the_change_is_taken_back)
 	static const char text[] = "restart pending: workers, [topic t] group, [topics] u\n";
 	int manager;
 
-	broker_prepare(&broker, NULL);
+	broker_prepare(&broker, &(struct broker_config){ .log = "visibility = written\n" });
 	manager = admin_start_unit(&broker);
 	admin_run(&broker, "cp broker.ini first; sed -i 's/^workers.*/workers = 3\\nmax_connections = 50/' broker.ini; "
-	    "printf 'u = 1\\n[topic t]\\ngroup = 0\\n' >>broker.ini; logbroker reload; logbroker reload");
+	    "sed -i '/^t = /a u = 1' broker.ini; printf '[topic t]\\ngroup = 0\\n' >>broker.ini; "
+	    "logbroker reload; logbroker reload");
 	admin_run(&broker, "echo typo >>broker.ini; ! logbroker reload");
 	admin_wait_page(&broker, "/status", text);
 	admin_wait_page(&broker, "/status.json", "\"restart_pending\":[\"workers\",\"[topic t] group\",\"[topics] u\"]");

@@ -35,6 +35,9 @@ struct manager {
 
 static struct manager manager;
 
+/* TMPDIR may be in memory, where a service refuses durable topics. */
+#define WRITTEN "visibility = written\n"
+
 /* "@" makes it abstract; otherwise it lies in the broker's directory. */
 static void
 manager_open(const char *kind)
@@ -172,7 +175,7 @@ START_TEST(bug_H7_ready_is_told_once_by_the_supervisor)
 	static const char *const kinds[] = { "path", "@" };
 	int ready, stopping;
 
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 5\n", .workers = 2 });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 5\n", .workers = 2, .log = WRITTEN });
 	manager_open(kinds[_i]);
 	launch((const char *const[]){ manager.variable, "WATCHDOG_USEC=60000000", NULL });
 	ready = manager_wait("READY=1", 0);
@@ -218,7 +221,7 @@ START_TEST(bug_H7_reloads_are_told)
 	char command[BROKER_PATH_BYTES + 128];
 	int told;
 
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2 });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = WRITTEN });
 	manager_open("path");
 	launch((const char *const[]){ manager.variable, NULL });
 	broker_wait_ready(&broker);
@@ -264,7 +267,7 @@ START_TEST(bug_H7_a_reload_that_fails_is_told)
 	pid_t workers[2];
 	int told;
 
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2 });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = WRITTEN });
 	procs_gate_set_up(&gate, &broker);
 	manager_open("path");
 	launch((const char *const[]){ manager.variable, NULL });
@@ -298,7 +301,7 @@ START_TEST(bug_H7_a_reload_is_no_readiness)
 	int ready, fd;
 	long got;
 
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2 });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = WRITTEN });
 	procs_gate_set_up(&gate, &broker);
 	procs_gate_close(&gate);
 	manager_open("path");
@@ -333,7 +336,8 @@ START_TEST(bug_H7_a_stop_takes_what_the_workers_were_told)
 	char command[3 * BROKER_PATH_BYTES];
 	int stopping;
 
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1, .broker = "drain_timeout = 50s\n" });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\n", .workers = 1, .broker = "drain_timeout = 50s\n",
+	    .log = WRITTEN });
 	procs_gate_set_up(&gate, &broker);
 	manager_open("path");
 	launch((const char *const[]){ manager.variable, NULL });
@@ -364,7 +368,7 @@ START_TEST(bug_H7_nobody_to_tell)
 	};
 	long warnings;
 
-	broker_prepare(&broker, NULL);
+	broker_prepare(&broker, &(struct broker_config){ .log = WRITTEN });
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		broker.config.environment = NULL;
 		launch(cases[i].variables);
@@ -387,7 +391,7 @@ START_TEST(bug_H7_a_long_start_asks_for_more_time)
 	char path[BROKER_PATH_BYTES * 2], *payload = calloc(1, RECORD_BYTES);
 	int fd, ready;
 
-	procs_prepare_with_badsync(&broker, &(struct broker_config){ .topics = "t = 1\n" });
+	procs_prepare_with_badsync(&broker, &(struct broker_config){ .topics = "t = 1\n", .log = WRITTEN });
 	manager_open("path");
 	launch((const char *const[]){ manager.variable, "WATCHDOG_USEC=1000000", NULL });
 	broker_wait_ready(&broker);
@@ -424,7 +428,7 @@ START_TEST(the_watchdog_is_fed_while_a_worker_is_silent)
 	int silent, alive, fd;
 	pid_t worker;
 
-	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2 });
+	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 2\n", .workers = 2, .log = WRITTEN });
 	manager_open("path");
 	launch((const char *const[]){ manager.variable, "WATCHDOG_USEC=1000000", NULL });
 	broker_wait_ready(&broker);
@@ -450,7 +454,7 @@ START_TEST(the_watchdog_of_another_process_is_not_fed)
 {
 	int fd;
 
-	broker_prepare(&broker, NULL);
+	broker_prepare(&broker, &(struct broker_config){ .log = WRITTEN });
 	manager_open("path");
 	launch((const char *const[]){ manager.variable, "WATCHDOG_USEC=100000", "WATCHDOG_PID=1", NULL });
 	broker_wait_ready(&broker);

@@ -53,8 +53,9 @@ expect_cleared_and_stop(void)
 static const struct {
 	const char *log, *fill, *resource;
 } disks[] = {
-	{ "", "! cat /dev/zero >data/fill", "space" },
-	{ "segment_bytes = 64KiB\nwrite_mode = mapped\n", "! touch $(seq -f data/fill%g 32)", "inodes" },
+	{ "visibility = written\n", "! cat /dev/zero >data/fill", "space" },
+	{ "visibility = written\nsegment_bytes = 64KiB\nwrite_mode = mapped\n",
+	    "! touch $(seq -f data/fill%g 32)", "inodes" },
 };
 
 START_TEST(a_full_disk_is_shown_until_room_is_made)

@@ -938,6 +938,7 @@ END_TEST
 START_TEST(sockets_of_the_service_manager)
 {
 	struct broker broker;
+	struct broker_config config = two_workers;
 	struct sockaddr_in name = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
 	socklen_t length = sizeof(name);
 	char config_path[BROKER_PATH_BYTES + 16], program[BROKER_PATH_BYTES], text[64], pid_text[32];
@@ -945,7 +946,8 @@ START_TEST(sockets_of_the_service_manager)
 	FILE *lines;
 	pid_t pid;
 
-	broker_prepare(&broker, &two_workers);
+	config.log = "visibility = written\n";	/* A service refuses a durable topic in memory. */
+	broker_prepare(&broker, &config);
 	set_script(&broker, "serve");
 	snprintf(config_path, sizeof(config_path), "%s/broker.ini", broker.directory);
 	broker_build_path("logsupervisor", program, sizeof(program));

@@ -159,14 +159,14 @@ run_on_small_disk(const char *prepare, const char *lines, const char *script)
 
 START_TEST(a_check_warns_of_limits_above_the_disk_and_proposes_one_that_passes)
 {
-	char script[1024] = "logsupervisor -t -f broker.ini 2>out; cat out; test ! -s out";
+	char script[1024] = "logsupervisor -t -f broker.ini 2>out; cat out; test -z \"$(grep -v tmpfs out)\"";
 
 	if (disks[_i].warning != NULL)
 		snprintf(script, sizeof(script), "logsupervisor -t -f broker.ini 2>out; cat out; grep -q '%s' out\n"
 		    "for key in retention_bytes segment_bytes; do\n"
 		    "  new=$(grep -o \"$key = [0-9A-Za-z]*\" out) && sed -i \"s/^$key.*/$new/\" broker.ini\n"
 		    "done\n"
-		    "grep -q 'larger disk' out || test -z \"$(logsupervisor -t -f broker.ini 2>&1 >/dev/null)\"",
+		    "grep -q 'larger disk' out || test -z \"$(logsupervisor -t -f broker.ini 2>&1 >/dev/null | grep -v tmpfs)\"",
 		    disks[_i].warning);
 	run_on_small_disk(disks[_i].prepare, disks[_i].lines, script);
 }
@@ -216,7 +216,7 @@ START_TEST(a_check_names_a_retention_key_that_would_not_take_effect)
 
 	broker_prepare(&broker, NULL);
 	snprintf(command, sizeof(command), "printf '[topics]\nt = 1\n%s[broker]\ndata_dir = data\n' >broker.ini\n"
-	    "test $(logsupervisor -t -f broker.ini 2>&1 | grep -c '%s') = %d", ineffective[_i].lines,
+	    "test $(logsupervisor -t -f broker.ini 2>&1 | grep -v tmpfs | grep -c '%s') = %d", ineffective[_i].lines,
 	    message != NULL ? message : "retention\\|visibility", message != NULL);
 	admin_run(&broker, command);
 	broker_end(&broker);

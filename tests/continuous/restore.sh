@@ -172,6 +172,7 @@ an_unfinished_first_copy_is_restored_with_status_7() {
 stray_files_in_the_destination_are_ignored() {
 	write_three_points
 	mkdir dest/lost+found
+	touch dest/no-mount
 	touch dest/notes "${points[2]}.1a2b3c4d.partial"
 	put 26 30
 	back_up

@@ -262,6 +262,37 @@ an_unmounted_destination_is_an_outage() {
 	folders_are 1
 }
 
+# The directory "dest" is the mount point, and "disk" is bound there.
+the_writer_waits_for_a_disk_of_fstab() {
+	start_broker
+	mkdir dest disk
+	echo "none ${PWD// /\\040}/dest ext4 nofail" >fstab
+	mount --bind fstab /etc/fstab
+	trap 'jobs -p | xargs -r kill -KILL 2>/dev/null || :; umount -ql /etc/fstab dest || :' EXIT
+	put 1 5
+	launch_writer
+	await_rounds 3
+	logged_once "$PWD/dest is in /etc/fstab, but is not mounted"
+	problems_are vanished
+	[ -z "$(ls -A dest)" ]
+	mount --bind disk dest
+	logs 'is up to date'
+	await_rounds
+	# An old copy below the mount point would take the next piece.
+	kill -STOP "$writer"
+	umount -l dest
+	cp -a disk/. dest
+	describe dest >before
+	kill -CONT "$writer"
+	send 6 10
+	problems_are vanished
+	describe dest | cmp - before
+	touch dest/no-mount
+	eventually problems_are
+	stop_writer
+	restores 1 10
+}
+
 only_the_last_part_of_a_path_is_created() {
 	start_broker
 	dest=disk/dest
@@ -338,8 +369,9 @@ check only_the_last_part_of_a_path_is_created
 if [ "${1:-}" = isolated ]; then
 	check the_writer_outlasts_a_full_disk dest unreachable
 	check the_writer_outlasts_a_full_disk state state_disk
+	check the_writer_waits_for_a_disk_of_fstab
 else
-	skip 'cannot mount' the_writer_outlasts_a_full_disk
+	skip 'cannot mount' the_writer_outlasts_a_full_disk the_writer_waits_for_a_disk_of_fstab
 fi
 check the_largest_records_arrive_and_the_first_copy_reports_its_progress
 finish

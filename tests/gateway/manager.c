@@ -48,7 +48,8 @@ manager_configure(const char *listen, const char *gateway, const char *rest)
 	char text[TEXT_BYTES];
 
 	procs_write_file(ini_path, text, (size_t)snprintf(text, sizeof(text), "[broker]\nlisten = %s\nhttp = off\ncontrol = off\n"
-	    "data_dir = %s\nworkers = 2\n[gateway]\nlisten = %s\n[topics]\nt = 2\n%s", listen, broker.data_dir, gateway, rest));
+	    "data_dir = %s\nworkers = 2\n[gateway]\nlisten = %s\n[log]\nvisibility = written\n[topics]\nt = 2\n%s",
+	    listen, broker.data_dir, gateway, rest));
 }
 
 /* Takes the notifications that have arrived. Returns true if READY=1 is among them. */

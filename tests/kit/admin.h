@@ -12,7 +12,10 @@ void admin_run(const struct broker *broker, const char *command);
 /* Waits until the HTTP page contains `text`. */
 void admin_wait_page(const struct broker *broker, const char *path, const char *text);
 
-/* Starts a prepared broker with a NOTIFY_SOCKET in its directory, and at most one other variable. Returns the manager's end. */
+/*
+ * Starts a prepared broker with a NOTIFY_SOCKET in its directory, and at most one other variable. Returns the manager's end.
+ * It needs `visibility = written`, because the directory may be in memory.
+ */
 int admin_start_unit(struct broker *broker);
 /* Reads notifications until one contains `text`. */
 void admin_wait_unit(int manager, const char *text);

@@ -33,7 +33,8 @@ SLACK_SECONDS = 3  # This allows for a busy machine, but not for waiting for ano
 RECOVERY_SECONDS = 60
 RESTARTS, FROZEN_SECONDS, OUTAGE_SECONDS = 20, 15, 60
 FRAME_BYTES = 64 << 10
-INI = f"[broker]\nworkers = 2\ncontrol = off\nmax_frame_bytes = {FRAME_BYTES}\n[gateway]\nlisten = 127.0.0.1:9094"
+INI = f"[broker]\nworkers = 2\ncontrol = off\nmax_frame_bytes = {FRAME_BYTES}\n[gateway]\nlisten = 127.0.0.1:9094\n"
+INI += "[log]\nvisibility = written"  # The broker's disk is a tmpfs, where a service refuses durable topics.
 OUTCOMES = ("Stored", "Refused", "Unavailable", "OutcomeUnknown")
 
 GUNICORN = f"{sys.executable} -m gunicorn --preload --no-control-socket --bind 127.0.0.1:{{port}} flask_site:app"

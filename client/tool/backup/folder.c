@@ -14,6 +14,7 @@
 #include "client/shared/tool.h"
 #include "common/clock.h"
 #include "common/durable.h"
+#include "common/fstab.h"
 #include "worker/storage/file.h"
 
 static int
@@ -173,10 +174,16 @@ folder_list(const struct folder *folder, const char *name)
 	return dir;
 }
 
+bool
+folder_is_mount_name(const char *name)
+{
+	return strcmp(name, "lost+found") == 0 || strcmp(name, FSTAB_NO_MOUNT_NAME) == 0;
+}
+
 static bool
 is_ignored(const char *name, const char *allowed)
 {
-	return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "lost+found") == 0 || strcmp(name, allowed) == 0;
+	return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || folder_is_mount_name(name) || strcmp(name, allowed) == 0;
 }
 
 int

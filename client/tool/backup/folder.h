@@ -45,9 +45,12 @@ int folder_flush(const struct folder *folder, const char *name);
 /* Opens a subdirectory or "." for readdir, without following a link. Returns NULL with errno. */
 DIR *folder_list(const struct folder *folder, const char *name);
 
+/* Returns true for the entries that an unused mount point may have: lost+found and no-mount. */
+bool folder_is_mount_name(const char *name);
+
 /* Reports "PATH is not empty" and `advice`. The entry's name goes before the semicolon of `advice`. */
 int folder_refuse_entry(const struct folder *folder, const char *name, const char *advice);
-/* Fails in that way if there is any entry besides lost+found and `allowed`. */
+/* Fails in that way if there is any entry besides those and `allowed`. */
 int folder_expect_empty(const struct folder *folder, const char *allowed, const char *advice);
 
 /* Returns true if `path` is `directory` or lies below it. The last component of `path` need not exist. */

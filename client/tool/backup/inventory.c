@@ -179,7 +179,7 @@ sweep_entry(int at_fd, const char *name, void *context)
 	bool is_top = at_fd == inventory->top->fd;
 	bool is_stage = is_data(inventory) && strcmp(name, basename(inventory->stage->path)) == 0;
 
-	if (is_top && (is_stage || strcmp(name, "lost+found") == 0))
+	if (is_top && (is_stage || folder_is_mount_name(name)))
 		return 0;
 	if ((size_t)snprintf(sweep->path + length, room, "%s/", name) >= room || !is_listed(sweep, is_top ? name : NULL)) {
 		sweep->is_foreign = true;

@@ -150,11 +150,10 @@ positions_resolve(const char *directory, char path[PATH_MAX])
 	return extend_path(path, top) == -1 ? -1 : extend_path(path, directory);
 }
 
-/* A mounted volume has a lost+found. */
 bool
 positions_is_ignored(const char *name)
 {
-	return strcmp(name, "lost+found") == 0 || strncmp(name, POSITIONS_ASIDE_PREFIX, strlen(POSITIONS_ASIDE_PREFIX)) == 0;
+	return folder_is_mount_name(name) || strncmp(name, POSITIONS_ASIDE_PREFIX, strlen(POSITIONS_ASIDE_PREFIX)) == 0;
 }
 
 /* Recognizes a checkpoint, and both forms of a follower's position. */

@@ -109,7 +109,7 @@ struct scanning {
 static bool
 is_system_name(const char *name)
 {
-	return strcmp(name, "lost+found") == 0 || strcmp(name, ".snapshot") == 0;
+	return folder_is_mount_name(name) || strcmp(name, ".snapshot") == 0;
 }
 
 static void

@@ -6,6 +6,7 @@
 #include "client/shared/tool.h"
 #include "client/tool/continuous/audit.h"
 #include "client/tool/continuous/rclone.h"
+#include "common/fstab.h"
 
 enum { PIECE_MIN_BYTES = 1 << 20, PIECE_MAX_BYTES = 32 << 20, PIECE_MS = 3000 };
 /* With the time to confirm a loss, or with an idle writer's hourly point, these make five minutes and a day. */
@@ -265,6 +266,22 @@ inspect_destination(struct upload *u, struct audit *audit, enum audit_scope scop
 	return audit_compare_pieces(audit, u->state, &remote, scope);
 }
 
+/* A missing disk is an outage. The mount point may hide an old copy, so neither an audit nor an upload may look there. */
+static int
+check_mount(struct upload *u)
+{
+	struct tool_reason reason = {};
+	struct fstab_message message;
+
+	if (u->remote.rclone != nullptr || !fstab_lacks_mount(u->remote.name, &message))
+		return TOOL_DONE;
+	tool_add_reason(&reason, "cannot back up to %s: %s", u->remote.name, message.text);
+	trouble_log_reason(&u->outage, &reason);
+	note_failure(u, TOOL_UNREACHABLE, UPLOAD_BLOCKED);
+	u->cause = BACKUP_VANISHED;
+	return TOOL_UNREACHABLE;
+}
+
 static int
 audit_destination(struct upload *u, enum audit_scope scope)
 {
@@ -276,6 +293,8 @@ audit_destination(struct upload *u, enum audit_scope scope)
 
 	if (scope == AUDIT_NOTHING)
 		return TOOL_DONE;
+	if (check_mount(u) != TOOL_DONE)
+		return TOOL_UNREACHABLE;
 	result = inspect_destination(u, &audit, scope, &reason);
 	refusal = result == TOOL_DONE ? find_refusal(u, &audit) : NULL;
 	is_away = result == TOOL_DONE && refusal == NULL && has_vanished(u, &audit);
@@ -318,6 +337,8 @@ send_piece(struct upload *u, struct series *series)
 	int64_t began_ms = state_now_ms(u->state);
 	int result;
 
+	if (check_mount(u) != TOOL_DONE)
+		return TOOL_UNREACHABLE;
 	result = remote_put(&remote, &series->folder, &series->last, &u->state->directory);
 	trouble_log_reason(&u->outage, &reason);
 	/* A directory also refuses a piece if its folder is lost, which only an audit finds. */

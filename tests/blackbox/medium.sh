@@ -1,0 +1,197 @@
+#!/bin/bash
+# The broker and a single backup refuse a disk that is not mounted. A service refuses a durable topic in memory.
+#
+# shellcheck disable=SC2317 # check calls the functions
+set -u
+if [ "${1:-}" != isolated ] && unshare -rm mount --bind /dev/null /etc/fstab 2>/dev/null; then
+	exec unshare -rm bash "$0" isolated
+fi
+# shellcheck source=tests/kit/shell.sh
+. "$(dirname "$0")/../kit/shell.sh"
+# shellcheck source=tests/kit/skip.sh
+. "$(dirname "$0")/../kit/skip.sh"
+
+# list_mount DIRECTORY: replaces /etc/fstab in this namespace.
+list_mount() {
+	local here=${PWD// /\\040}
+	printf '%s\n' '#' 'none / ext4 defaults' 'none none swap sw' "none $here/${1// /\\040} ext4 nofail" >"$scratch/fstab"
+}
+
+# in_memory DIRECTORY: until the end of the check.
+in_memory() {
+	mkdir -p "$1"
+	mount -t tmpfs none "$1"
+	mounted=$PWD/$1
+	trap 'jobs -p | xargs -r kill -KILL 2>/dev/null || :; umount -l "$mounted"' EXIT
+}
+
+# configure DATA_DIR [LINE...]
+configure() {
+	printf '%s\n' '[broker]' 'listen = 127.0.0.1:0' 'http = off' 'control = control.sock' "data_dir = $1" 'workers = 1' \
+	    '[topics]' 't = 2' "${@:2}" >broker.ini
+}
+
+has_started_or_ended() {
+	grep -q '^ready:' broker.err || [ ! -e "/proc/$broker" ]
+}
+
+# start_exits STATUS [OPTION...]: a broker that becomes ready is stopped.
+start_exits() {
+	[ $# -gt 1 ] || set -- "$1" -f broker.ini
+	: >broker.err
+	logsupervisor "${@:2}" &>broker.err &
+	broker=$!
+	await has_started_or_ended
+	! grep -q '^ready:' broker.err || kill "$broker"
+	has_status "$1" wait "$broker"
+}
+
+# check_exits STATUS
+check_exits() {
+	has_status "$1" logsupervisor -t -f broker.ini &>check.err
+}
+
+# both_say TEXT: the start and the check.
+both_say() {
+	grep -qF -- "$1" broker.err
+	grep -qF -- "$1" check.err
+}
+
+# a_missing_disk_is_refused MOUNT_POINT DATA_DIR
+a_missing_disk_is_refused() {
+	mkdir -p 'my disk/old'
+	ln -s 'my disk' link
+	list_mount "$1"
+	configure "$2"
+	start_exits 1
+	check_exits 1
+	both_say "$PWD/${1%/} is in /etc/fstab, but is not mounted"
+	both_say "$PWD/${1%/}/no-mount"
+	[ -z "$(find . -name lock)" ]
+	in_memory "$1"
+	mkdir -p 'my disk/old'
+	start_exits 0
+	check_exits 0
+}
+
+# The old copy has more partitions, which would be an error that systemd does not retry.
+an_old_copy_below_the_mount_point_is_refused() {
+	mkdir disk
+	configure disk/data
+	start_exits 0
+	sed -i 's/^t = 2/t = 1/' broker.ini
+	list_mount disk
+	start_exits 1
+	grep -q 'is not mounted' broker.err
+}
+
+other_mount_points_do_not_count() {
+	local point
+	mkdir disk
+	configure disk/data
+	for point in dis disk2 disk/data/below; do
+		list_mount $point
+		check_exits 0
+	done
+}
+
+the_file_no_mount_overrules_the_table() {
+	mkdir disk
+	touch disk/no-mount
+	list_mount disk
+	configure disk
+	start_exits 0
+	check_exits 0
+}
+
+a_single_backup_refuses_a_missing_disk() {
+	start_broker
+	mkdir disk
+	list_mount disk
+	has_status 1 logbroker backup disk/copy 2>backup.err
+	grep -qF "$PWD/disk is in /etc/fstab, but is not mounted" backup.err
+	[ ! -e disk/copy ]
+	in_memory disk
+	logbroker backup disk/copy >/dev/null
+	stop_broker
+}
+
+a_backup_and_a_restore_ignore_no_mount() {
+	start_broker
+	echo one | logbroker produce t/0
+	mkdir disk restored
+	touch {disk,restored}/no-mount
+	list_mount disk
+	logbroker backup disk >/dev/null
+	logbroker restore disk restored &>restore.err
+	[ "$(logbroker dump --framing lines restored/t-0)" = one ]
+	ls {disk,restored}/no-mount >/dev/null
+	stop_broker
+}
+
+# only_a_service_refuses PATH: which is in memory.
+only_a_service_refuses() {
+	local text="topic 't' is durable, but $1 is in memory"
+	start_exits 0
+	NOTIFY_SOCKET=$PWD/notify check_exits 0
+	both_say "$text"
+	NOTIFY_SOCKET=$PWD/notify start_exits 1
+	grep -F "$text" broker.err | grep -q 'visibility = written'
+	printf '%s\n' '[topic t]' 'visibility = written' >>broker.ini
+	NOTIFY_SOCKET=$PWD/notify start_exits 0
+	check_exits 0
+	has_status 1 grep -q 'in memory' broker.err check.err
+}
+
+a_service_refuses_a_data_dir_in_memory() {
+	in_memory memory
+	configure memory/data
+	check_exits 0
+	grep -q 'memory/data is in memory' check.err
+	only_a_service_refuses memory/data
+}
+
+a_service_refuses_a_partition_in_memory() {
+	in_memory memory
+	mkdir "$disk/data" memory/t-1
+	ln -s "$disk/data" data
+	configure data
+	check_exits 0
+	has_status 1 grep -q 'in memory' check.err
+	ln -s "$PWD/memory/t-1" data
+	only_a_service_refuses data/t-1
+}
+
+dev_may_run_in_memory() {
+	in_memory memory
+	TMPDIR=$PWD/memory NOTIFY_SOCKET=$PWD/notify start_exits 0 --dev --listen 127.0.0.1:0
+	has_status 1 grep -q 'in memory' broker.err
+}
+
+if [ "${1:-}" != isolated ]; then
+	skip 'cannot replace /etc/fstab in a mount namespace' medium.sh
+	finish
+	exit
+fi
+disk=$(mktemp -d -p /var/tmp)
+trap 'rm -rf "$scratch" "$disk"' EXIT
+touch "$scratch/fstab"
+mount --bind "$scratch/fstab" /etc/fstab
+
+check a_missing_disk_is_refused 'my disk' 'my disk/data'
+check a_missing_disk_is_refused 'my disk/' 'my disk'
+check a_missing_disk_is_refused 'my disk' link/old/data
+check a_missing_disk_is_refused absent absent
+check an_old_copy_below_the_mount_point_is_refused
+check other_mount_points_do_not_count
+check the_file_no_mount_overrules_the_table
+check a_single_backup_refuses_a_missing_disk
+check a_backup_and_a_restore_ignore_no_mount
+check a_service_refuses_a_data_dir_in_memory
+if [ "$(stat -f -c %T "$disk")" != tmpfs ]; then
+	check a_service_refuses_a_partition_in_memory
+else
+	skip '/var/tmp is in memory' a_service_refuses_a_partition_in_memory
+fi
+check dev_may_run_in_memory
+finish
