@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "worker/recovery/hole.h"
@@ -146,17 +147,18 @@ check_published(struct recovery *r, int64_t end)
 	    start_rules[r->start].reaches == START_REACH_DURABLE_END ? "flushed" : "published");
 }
 
-/* On a full disk, the replay may have stopped inside its run. */
-static bool
-follows_replay(const struct recovery *r, const struct segment *segment)
+/* Returns the end of the run in which the segment's valid records end, or -1. On a full disk, a replay may stop inside its run. */
+static int64_t
+find_run_end(const struct recovery *r, const struct segment *segment)
 {
 	const struct journal_set *set = r->known->journals;
 	const struct journal_run *run = NULL;
+	int64_t end = -1;
 
 	while (set != NULL && (run = journal_set_next(set, r->name, run)) != NULL)
 		if (run->entry.base == segment->base && run->entry.offset <= segment->end && segment->end <= run->entry.end_offset)
-			return true;
-	return false;
+			end = MAX(end, run->entry.end_offset);
+	return end;
 }
 
 /* The records after damage may have been acknowledged, so they must not be cut. Only checksums can find them. */
@@ -164,12 +166,13 @@ static int
 check_damage(struct recovery *r, const struct ending *tail)
 {
 	const struct segment *segment = tail->segment;
+	int64_t run_end = find_run_end(r, segment);
 	bool damaged;
 
 	if (segment->format != RECORD_CRC32C || segment->bytes == tail->file_bytes || tail->as_left || tail->index.unread != 0)
 		return 0;
-	if (hole_judge(tail->read_fd, segment->bytes, tail->file_bytes, r->settings->mapped, follows_replay(r, segment),
-	    &damaged) == -1)
+	if (hole_judge(tail->read_fd, segment->bytes, tail->file_bytes, r->settings->mapped || segment->end < run_end,
+	    run_end != -1, &damaged) == -1)
 		return refuse_disk(r, segment->base, "read");
 	if (!damaged)
 		return 0;
