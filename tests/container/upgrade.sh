@@ -18,6 +18,8 @@ the_folder_of_1_13_0_works_and_takes_the_new_files() {
 	cd "$work/old" || return
 	git -C "$top" archive "$(awk '$1 == "1.13.0" { print $2 }' "$top/tests/releases"):etc/compose" | tar -x
 	echo "LOGBROKER_SOURCE=$work/tree" >.env
+	# This is the step that NEWS gives for a consumer that only prints.
+	sed -i 's/ follow --checkpoint / follow --allow-pipe --checkpoint /' compose.yaml
 	docker compose up -d
 	all_is_well
 	docker compose down -v
