@@ -53,6 +53,28 @@ data_and_checkpoints_survive_upgrade_and_downgrade() {
 	done
 }
 
+# The release does not update known/, so its entries are out of date at the next upgrade.
+the_release_accepts_the_list_of_logs() {
+	topics=$'t = 4\nu = 1' start_broker
+	seq 100 | logbroker produce t/0
+	stop_broker
+	[ -e data/known/u-0 ]
+	"$release/logbroker" verify data >verify.out 2>verify.err
+	[ ! -s verify.err ]
+	rm -r data/u-0
+	topics=$'t = 4\nv = 1' supervisor=$release/logsupervisor start_broker
+	"$release/logbroker" backup backup >backup.err
+	"$release/logbroker" status --check
+	stop_broker
+	has_status 1 grep -w known broker.err
+	topics=$'t = 4\nv = 1' start_broker
+	logbroker consume t/0 | cmp - <(seq 100)
+	logbroker status --check
+	stop_broker
+	logbroker verify data >verify.out
+	[ -e data/known/v-0 ]
+}
+
 has_at_most_segments() {
 	[ "$(find data -name '*.log' | wc -l)" -le "$1" ]
 }
@@ -533,6 +555,7 @@ check_programs() {
 check_upgrade_and_way_back() {
 	check new_functions_have_new_symbol_versions
 	check data_and_checkpoints_survive_upgrade_and_downgrade
+	check the_release_accepts_the_list_of_logs
 	check upgrade_keeps_what_the_release_did file 12 100 stop_broker # rolls
 	check upgrade_keeps_what_the_release_did file 0 3 stop_broker # retention
 	check upgrade_keeps_what_the_release_did mapped 8 5 kill_broker # both

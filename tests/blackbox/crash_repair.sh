@@ -34,7 +34,7 @@ read_topic() {
 # Stops the broker, and runs the first repair command in its log. Status 6 reports a loss.
 run_printed_repair() {
 	local command
-	command=$(grep -o -m1 "logbroker repair --drop-[a-z]* --apply '[^']*'" broker.err)
+	command=$(grep -Eo -m1 "(rm '[^']*' && )?logbroker repair --drop-[a-z]* --apply '[^']*'" broker.err)
 	stop_broker
 	has_status "$1" eval "$command" >repair.out 2>repair.err
 }
@@ -140,6 +140,7 @@ cut_power() {
 a_renamed_topic_gets_its_journaled_records() {
 	cut_power
 	mv data/a-0 data/c-0
+	rm data/known/a-0
 	configure "$1"
 	start_broker
 	has_records c a $last
@@ -183,6 +184,7 @@ a_longer_log_in_the_place_of_another_is_reported() {
 	numbers 0 9999 | logbroker produce a
 	stop_broker
 	mv data/a-0 longer
+	rm data/known/a-0
 	cut_power
 	rm -r data/a-0
 	mv longer data/a-0
@@ -206,6 +208,18 @@ one_command_releases_the_journal_of_a_deleted_topic() {
 	start_broker
 	has_records b b $last
 	has_status 1 grep -q 'stays' broker.err
+	stop_broker
+}
+
+dropping_the_journal_accepts_no_missing_log() {
+	cut_power
+	rm -r data/a-0
+	has_status 6 logbroker verify data >verify.out
+	grep -q "rm '.*/known/a-0' && logbroker repair --drop-journal --apply '.*'$" verify.out
+	has_status 6 logbroker repair --drop-journal --apply data >repair.out 2>repair.err
+	has_no_journal
+	start_broker
+	grep -q "a-0: stays closed: its directory has no log.* rm '[^']*'$" broker.err
 	stop_broker
 }
 
@@ -333,6 +347,7 @@ check the_journal_waits_for_a_directory_that_is_away
 check a_longer_log_in_the_place_of_another_is_reported
 check one_command_releases_the_journal_of_a_deleted_topic b
 check one_command_releases_the_journal_of_a_deleted_topic 'a b'
+check dropping_the_journal_accepts_no_missing_log
 check dropping_the_journal_keeps_the_records_that_fit
 check one_command_opens_the_copy_of_a_running_broker
 check verify_fails_if_the_link_to_a_partition_leads_nowhere

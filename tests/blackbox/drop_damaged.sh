@@ -39,7 +39,7 @@ crash_with_journal() {
 	append 520 549
 	kill_broker
 	cp -a ./*400.index data/t-0
-	rm -rf cut data/u-0 data/*.stopped
+	rm -rf cut data/{,known/}u-0 data/*.stopped
 	cp -a data cut
 	truncate -s 12000 cut/t-0/*400.log
 	[[ $(logbroker verify cut) == *'520 to 549 must be restored'* ]]

@@ -59,7 +59,7 @@ static const struct script scripts[] = {
 	    "try lb backup b; diff -r b saved",
 	    "exit 8\n", "b holds another broker's backup" },
 	{ "a new log replaces the copy only on request", SETUP
-	    "put 1 3; lb backup b; broker stop; rm -r data/t-0; broker start; put 1 5\n"
+	    "put 1 3; lb backup b; broker stop; rm -r data/t-0 data/known; broker start; put 1 5\n"
 	    "try lb backup b; rm -r b/t-0; try lb backup b",
 	    "t/0: start 0, end 3, 0 bytes copied\nexit 8\nt/0: start 0, end 5, 500 bytes copied\nexit 0\n",
 	    "remove b/t-0 to give up the old copy" },

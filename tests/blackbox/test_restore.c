@@ -5,7 +5,8 @@
 static const struct script scripts[] = {
 	{ "files keep their bytes and times", SMALL_SEGMENTS
 	    "put 1 25; broker stop; broker start; echo steps >data/clock.steps; touch -d 2020-01-01 data/t-0/*.log\n"
-	    "lb backup b; try lb restore b r; diff -r -x lock -x clock.seen -x '*.stopped' -x broker.ini -x manifest data r\n"
+	    "lb backup b; try lb restore b r\n"
+	    "diff -r -x lock -x known -x clock.seen -x '*.stopped' -x broker.ini -x manifest data r\n"
 	    "for d in data r; do stat -c %y $d/t-0/0* | cksum; done | uniq | wc -l\n"
 	    "for d in data r; do od -An -j44 -N40 $d/t-0/manifest | cksum; done | uniq | wc -l",
 	    "t/0: start 0, end 25, 2500 bytes copied\nexit 0\n1\n1\n", NULL },

@@ -157,6 +157,21 @@ START_TEST(a_partition_that_cannot_be_created_names_the_resource)
 }
 END_TEST
 
+START_TEST(a_log_that_opens_after_a_full_disk_is_listed)
+{
+	if (!procs_may_mount()) {
+		unit_skip("cannot mount");
+		return;
+	}
+	broker_prepare(&broker, NULL);
+	admin_run(&broker, "mkdir data; mount -t tmpfs -o size=2m,nr_inodes=2 small data");
+	broker_restart(&broker, NULL);
+	ck_assert(broker_wait_log(&broker, "cannot list the open logs", ADMIN_WAIT_MS));
+	admin_run(&broker, "mount -o remount,nr_inodes=100 data; until test -e data/known/t-0; do sleep 0.02; done");
+	expect_cleared_and_stop();
+}
+END_TEST
+
 static const struct {
 	const char *strace, *resource;
 	bool depends_on_size;
@@ -315,6 +330,7 @@ main(void)
 	tcase_add_loop_test(tests, refused_records_have_no_rate_and_a_quiet_minute_ends_the_report, 0, 2);
 	tcase_add_test(tests, a_partition_on_a_full_second_disk_is_named);
 	tcase_add_test(tests, a_partition_that_cannot_be_created_names_the_resource);
+	tcase_add_test(tests, a_log_that_opens_after_a_full_disk_is_listed);
 	tcase_add_loop_test(tests, retention_by_size_keeps_the_newest_records, 0, 2 * (sizeof(limits) / sizeof(limits[0])));
 	tcase_add_loop_test(tests, a_full_disk_removes_no_recent_record_and_the_message_names_trim, 0,
 	    sizeof(full_disks) / sizeof(full_disks[0]));

@@ -7,8 +7,10 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/topics.h"
 #include "worker/recovery/hole.h"
 #include "worker/recovery/journal_set.h"
+#include "worker/recovery/missing.h"
 #include "worker/recovery/refuse.h"
 #include "worker/storage/direct.h"
 
@@ -22,7 +24,8 @@ check_survey(struct recovery *r)
 
 	if (survey->manifest.format != r->settings->record_format)
 		return refuse_log(r, "its records are %s, but record_format = %s is configured for this topic; nothing was "
-		    "changed. Set record_format = %s for it again, or move the directory away to begin a new log",
+		    "changed. Set record_format = %s for it again, or move the directory away and remove its file in "
+		    TOPICS_KNOWN_NAME "/ to begin a new log",
 		    found, record_format_name(r->settings->record_format), found);
 	if (survey->verdict == SURVEY_ACTIVE_MISSING)
 		return refuse_log(r, "%s/%020" PRId64 ".log is missing, the log's active segment. " RESTORE_OR_REPAIR, r->name,
@@ -197,7 +200,7 @@ ending_find(struct recovery *r, struct ending *tail)
 	if (check_survey(r) == -1)
 		return -1;
 	if (r->survey->verdict == SURVEY_NEW)
-		return check_published(r, 0);
+		return missing_check(r) == -1 ? -1 : check_published(r, 0);
 	if (read_tail(r, tail, recovery_find_active_file(r)) == -1)
 		return -1;
 	if (tail->segment->end < tail->index.forced_end)

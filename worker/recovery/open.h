@@ -50,7 +50,7 @@ struct partition_known {
 	const struct stop_state *stopped;
 	struct times marks;		/* with START_RELEASED: the last time marks of that process; borrowed */
 	const struct journal_set *journals;	/* to replay first; NULL = none */
-	const char *data_dir;		/* its path, for the commands in messages; may be NULL */
+	const char *data_dir;		/* for the commands in messages, from quote_escape; may be NULL */
 };
 
 /*

@@ -85,7 +85,7 @@ lane_create_all(struct worker *worker)
 static struct replay_reporter
 make_reporter(const struct worker *worker)
 {
-	return (struct replay_reporter){ .data_dir = worker->data_dir, .topics = &worker->topics, .boards = worker->boards,
+	return (struct replay_reporter){ .data_dir = worker->quoted_data_dir, .topics = &worker->topics, .boards = worker->boards,
 		.worker = worker->number };
 }
 

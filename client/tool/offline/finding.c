@@ -261,6 +261,8 @@ static const struct {
 	[FINDING_UNREADABLE] = { "unreadable", FINDING_CORRUPTION, say_unreadable, restore, NULL },
 	[FINDING_MISSING] = { "missing_records", FINDING_CORRUPTION, say_missing, restore_or_accept, NULL },
 	[FINDING_GONE] = { "missing_records", FINDING_CORRUPTION, say_gone, restore_or_accept, NULL },
+	[FINDING_NO_LOG] = { "missing_log", FINDING_CORRUPTION, NULL, "",
+	    "the log is missing, so the broker keeps the partition closed" },
 	[FINDING_BEYOND] = { "missing_records", FINDING_CORRUPTION, NULL,
 	    "restore the segments before it; or move it elsewhere, where logbroker dump can salvage its records",
 	    "not in the manifest and beyond the log end, so the partition stays closed" },
@@ -367,6 +369,8 @@ finding_remedy(const struct finding *finding)
 {
 	bool can_drop = !finding->plain && finding->kind != FINDING_UNREADABLE;
 
+	if (finding->kind == FINDING_NO_LOG)
+		return finding->why;
 	if (finding->kind == FINDING_CANNOT_OPEN && finding->error != EACCES && finding->error != EPERM)
 		return "";
 	if (finding->in_backup && finding->kind != FINDING_CANNOT_OPEN)

@@ -15,6 +15,7 @@ enum finding_kind {
 	FINDING_UNREADABLE,
 	FINDING_MISSING,
 	FINDING_GONE,		/* records, with a whole segment that the log is known to have had */
+	FINDING_NO_LOG,		/* the whole log is missing; `why` has the remedy */
 	FINDING_BEYOND,		/* an unlisted segment beyond the log end */
 	FINDING_OVERLAP,
 	FINDING_INSIDE,		/* an unlisted segment among the offsets of a listed one */

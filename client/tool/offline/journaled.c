@@ -77,6 +77,8 @@ note_run(struct journaled *journaled, const struct journal_entry *run, enum repl
 {
 	enum finding_kind kind = FINDING_JOURNAL_FAILED;
 
+	if (verdict == REPLAY_NO_LOG)
+		journaled->awaits_log = true;
 	if (verdict == REPLAY_NEEDED || verdict == REPLAY_PRESENT)
 		journaled->replay_end = run->position + (int64_t)run->bytes;
 	if (verdict == REPLAY_NEEDED && restore) {

@@ -14,6 +14,7 @@ struct journaled {
 	int64_t replay_end;	/* position after the records that are restored, by now or by the next start */
 	int64_t lost_end;	/* end offset of records that cannot be restored, because earlier ones are lost; else 0 */
 	struct index_mark begin, end;	/* of the records in either case */
+	bool awaits_log;	/* there are records, but the whole log is missing */
 	bool failed;		/* the result is incomplete, so the log must not be changed */
 	struct finding findings[JOURNALED_FINDINGS_MAX];	/* valid until the next call */
 	int count;

@@ -53,6 +53,7 @@ struct content {
 	bool segments;
 	bool logs;	/* a partition's directory with a segment in it: there are others with such names */
 	bool lock;
+	bool lacks_log;	/* one that TOPICS_KNOWN_NAME lists */
 };
 
 static bool
@@ -89,6 +90,32 @@ add_partition(struct offline *offline, const char *name)
 	return grown[offline->count] == NULL ? -1 : (offline->count++, 0);
 }
 
+static bool
+is_absent(int dir_fd, const char *name)
+{
+	struct stat st;
+
+	return fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == -1 && errno == ENOENT;
+}
+
+/* Adds the listed logs that have no directory. */
+static int
+add_absent_partitions(struct offline *offline, struct content *content, int data_fd)
+{
+	int fd = openat(data_fd, TOPICS_KNOWN_NAME, O_RDONLY | O_DIRECTORY | O_CLOEXEC), done = 0;
+	DIR *dir = fd == -1 ? nullptr : fdopendir(fd);
+
+	if (dir == nullptr)
+		return fd == -1 ? -1 : file_close(fd, -1);
+	for (const struct dirent *entry; done == 0 && (entry = readdir(dir)) != nullptr;)
+		if (topics_parse_directory(entry->d_name) >= 0 && is_absent(data_fd, entry->d_name)) {
+			content->lacks_log = true;
+			done = add_partition(offline, entry->d_name);
+		}
+	closedir(dir);
+	return done;
+}
+
 static int
 note_entry(struct offline *offline, struct content *content, int dir_fd, const char *name)
 {
@@ -104,6 +131,8 @@ note_entry(struct offline *offline, struct content *content, int dir_fd, const c
 		content->logs = content->logs || holds_segment(dir_fd, name);
 		return add_partition(offline, name);
 	}
+	if (S_ISDIR(st.st_mode) && strcmp(name, TOPICS_KNOWN_NAME) == 0)
+		return add_absent_partitions(offline, content, dir_fd);
 	content->lock |= S_ISREG(st.st_mode) && strcmp(name, "lock") == 0;
 	content->segments |= S_ISREG(st.st_mode) && segment_is_name(name);
 	return 0;
@@ -160,7 +189,7 @@ open_directory(struct offline *offline)
 		return cannot_use(offline->path, tool_explain(errno));
 	if (content.segments && (!content.logs || has_partitions_name(offline->path)))
 		offline->kind = OFFLINE_PARTITION;
-	else if (content.lock || content.logs)
+	else if (content.lock || content.logs || content.lacks_log)
 		offline->kind = OFFLINE_DATA_DIR;
 	else if (has_partitions_name(offline->path))
 		offline->kind = OFFLINE_PARTITION;
@@ -285,6 +314,14 @@ offline_open_log(const struct offline *offline, size_t at, struct offline_log *l
 	find_data_dirs(path, log);
 	log->in_backup = faccessat(log->dir_fd, "../backup.list", F_OK, 0) == 0;
 	return TOOL_DONE;
+}
+
+bool
+offline_is_absent(const struct offline *offline, size_t at, struct offline_log *log)
+{
+	*log = (struct offline_log){ .dir_fd = -1, .lock_fds = { -1, -1 } };
+	memcpy(log->data_dirs[0], offline->path, sizeof(offline->path));
+	return offline->kind == OFFLINE_DATA_DIR && path_of(offline, at, log->path) == 0 && is_absent(AT_FDCWD, log->path);
 }
 
 int

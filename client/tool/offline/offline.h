@@ -44,7 +44,12 @@ size_t offline_logs(const struct offline *offline);
 
 /* Opens the directory of the `at`-th partition, or the one that the segment is in. Returns as offline_open. */
 int offline_open_log(const struct offline *offline, size_t at, struct offline_log *log);
-/* The same for the data directory itself, so that it can be locked. Refuses any other path. */
+/*
+ * Returns true if only TOPICS_KNOWN_NAME has the `at`-th partition. `log` then has its paths and can be locked, but its dir_fd is
+ * -1. Close it like an open one.
+ */
+bool offline_is_absent(const struct offline *offline, size_t at, struct offline_log *log);
+/* Like offline_open_log for the data directory itself, so that it can be locked. Refuses any other path. */
 int offline_open_data_dir(const struct offline *offline, struct offline_log *data);
 void offline_close_log(struct offline_log *log);
 

@@ -14,6 +14,7 @@
 #include "client/tool/offline/loss.h"
 #include "client/tool/offline/offline.h"
 #include "client/tool/offline/report.h"
+#include "client/tool/offline/vanished.h"
 #include "client/tool/verb.h"
 #include "worker/recovery/cut.h"
 #include "worker/recovery/stop_marker.h"
@@ -242,6 +243,8 @@ repair_log(struct report *report, const struct options *options, const struct of
 		.repairing = options->apply, .found = report_finding, .found_with = report, .progress = { report_progress, report } };
 	int claimed = claim_log(options, log);
 
+	if (claimed == TOOL_DONE && vanished_report(report, log))
+		return;
 	if (claimed == TOOL_DONE && options->drop_damaged)
 		claimed = require_checksums(log, &e);
 	report_failure(report, claimed);

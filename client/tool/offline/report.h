@@ -37,7 +37,7 @@ struct report_plan {
 
 /*
  * Does `work` with every log that the operands name, and tells of it in the form that was asked for. Returns the
- * tool's exit code.
+ * tool's exit code. A log may be absent; see offline_is_absent.
  */
 typedef void report_work(struct report *report, const struct options *options, const struct offline *offline,
     struct offline_log *log);

@@ -8,6 +8,7 @@
 #include "client/tool/offline/examine.h"
 #include "client/tool/offline/offline.h"
 #include "client/tool/offline/report.h"
+#include "client/tool/offline/vanished.h"
 #include "client/tool/verb.h"
 
 static void
@@ -18,6 +19,8 @@ verify_log(struct report *report, const struct options *options, const struct of
 		.pause_ms = EXAMINE_PAUSE_MS, .running = offline_is_running, .running_with = log,
 		.found = report_finding, .found_with = report, .progress = { report_progress, report } };
 
+	if (vanished_report(report, log))
+		return;
 	journaled_find(&e.journaled, log);
 	report_log_begin(report, log);
 	if (examine_log(&e) == -1) {
