@@ -311,7 +311,8 @@ prometheus_alerts_for_a_dead_follower_and_not_for_a_nightly_job() {
 	await is_unlisted_a_minute_later mailer
 	seq 5 | logbroker produce orders/0
 	python3 -Bc 'import logbroker, sys; logbroker.Topic(sys.argv[1]).consumer("nightly", until="now").run(id)' "$url" 2>job.err
-	seq 2 | logbroker produce orders/1
+	seq 2 | logbroker produce orders/0
+	logbroker clients | grep nightly >job.err	# the supervisor must see it before the clock steps
 	await eval 'pass_time 61; logbroker clients --summary | grep "nightly (gone)" >/dev/null'
 	await follower_alerts_are "firing: mailer is gone, with 7 unread records in orders on $host:9093"
 	logbroker clients --forget mailer >forget.err
