@@ -168,7 +168,7 @@ forget_retires_names_for_good() {
 	[ "$(logbroker clients --forget 'test-*' t)" = $'forgot test-1 in t\nforgot test-2 in t' ]
 	[ "$(logbroker clients --forget 'a"&[b]%41' -o json)" = '{"done":true,"forgotten":[{"topic":"t","reader":"a\"&[b]%41"}]}' ]
 	has_status 3 logbroker clients --forget test-2 2>forget.err
-	grep -q 'no disconnected reader' forget.err
+	grep -q 'no reader has this name' forget.err
 	has_status 3 logbroker clients --forget test-1 typo 2>forget.err
 	has_status 2 logbroker clients --forget '' 2>forget.err
 	has_status 2 logbroker clients --forget x --summary 2>forget.err
