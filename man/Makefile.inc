@@ -15,8 +15,8 @@ EXTRA_DIST += %D%/markdown.py %D%/markdown
 markdown:
 	$(srcdir)/%D%/markdown.py
 
-# Each function in the libraries' symbol maps gets a link to liblogbroker(3). Each page gets the version in its footer.
-list_functions = $(SED) -n 's/^[[:space:]]*\(lb_[a-z0-9_]*\);$$/\1/p' \
+# Each public function in the libraries' symbol maps gets a link to liblogbroker(3). Each page gets the version in its footer.
+list_functions = $(SED) -n '/^LOGBROKER_PRIVATE/,/^}/d; s/^[[:space:]]*\(lb_[a-z0-9_]*\);$$/\1/p' \
 	$(srcdir)/client/lib/liblogbroker.map $(srcdir)/client/lib/liblogbroker-event.map
 install-data-hook:
 	for name in $$($(list_functions)); do ln -sf liblogbroker.3 "$(DESTDIR)$(man3dir)/$$name.3" || exit; done

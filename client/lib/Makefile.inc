@@ -5,7 +5,7 @@ liblogbroker_la_SOURCES = \
 	%D%/backoff.c %D%/backoff.h %D%/codec.c %D%/codec.h %D%/error.c %D%/error.h %D%/logbroker.h %D%/namespace.h %D%/pool.c \
 	%D%/pool.h %D%/source.c %D%/source.h common/bytes.h common/clock.c common/clock.h common/crc32c.c common/crc32c.h \
 	common/record.c common/record.h common/alarm.c common/alarm.h common/number.c common/number.h \
-	common/hostport.c common/hostport.h
+	common/hostport.c common/hostport.h %D%/logbroker-private.h
 liblogbroker_la_CPPFLAGS = $(AM_CPPFLAGS) -include $(top_srcdir)/%D%/namespace.h
 liblogbroker_la_LDFLAGS = -pthread -no-undefined -version-info 6:0:6 \
 	-Wl,--version-script=$(srcdir)/%D%/liblogbroker.map

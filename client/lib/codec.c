@@ -242,6 +242,39 @@ lb_encode_gap(void *to, size_t capacity_bytes, int32_t correlation_id, const cha
 }
 
 size_t
+lb_encode_access(void *to, size_t capacity_bytes, const char *topic, int32_t partition)
+{
+	size_t bytes;
+
+	if (!lb_topic_name_valid(topic) || partition < 0)
+		return 0;
+	bytes = FRAME_BYTES + 2 + strlen(topic) + 4;
+	if (bytes <= capacity_bytes)
+		bytes_put_i32(put_name(put_header(to, bytes, CODEC_ACCESS, 1, 0), topic), partition);
+	return bytes;
+}
+
+size_t
+lb_encode_report(void *to, size_t capacity_bytes, const struct lb_report *report)
+{
+	size_t bytes;
+	uint8_t *next;
+
+	if (!lb_topic_name_valid(report->topic) || report->partition < 0 || report->offset < -1)
+		return 0;
+	if (!lb_topic_name_valid(report->reader) || strlen(report->reader) > CODEC_READER_NAME_MAX)
+		return 0;
+	bytes = FRAME_BYTES + 2 + strlen(report->topic) + 4 + 8 + 1 + 2 + strlen(report->reader);
+	if (bytes > capacity_bytes)
+		return bytes;
+	next = put_name(put_header(to, bytes, CODEC_REPORT, 1, 0), report->topic);
+	next = bytes_put_i64(bytes_put_i32(next, report->partition), report->offset);
+	*next++ = report->follows ? 1 : 0;
+	put_name(next, report->reader);
+	return bytes;
+}
+
+size_t
 lb_encode_times(void *to, size_t capacity_bytes, int32_t correlation_id, const char *topic, int32_t partition, int64_t offset,
     int32_t max_marks)
 {

@@ -6,7 +6,7 @@
 #ifndef CLIENT_LIB_CODEC_H
 #define CLIENT_LIB_CODEC_H
 
-#include "client/lib/logbroker.h"
+#include "client/lib/logbroker-private.h"
 
 enum { LB_LENGTH_BYTES = 4 };	/* ahead of each frame, and of each record of a PRODUCE */
 
@@ -27,6 +27,10 @@ struct lb_append {
 
 /* As lb_encode_produce. */
 size_t lb_encode_append(void *to, size_t capacity_bytes, int32_t correlation_id, const struct lb_append *append);
+
+/* As lb_encode_gap. */
+size_t lb_encode_access(void *to, size_t capacity_bytes, const char *topic, int32_t partition);
+size_t lb_encode_report(void *to, size_t capacity_bytes, const struct lb_report *report);
 
 enum { LB_EMPTY_METADATA_BYTES = 16 };
 

@@ -34,6 +34,7 @@ test_scripts += %D%/dev.sh %D%/completion.sh %D%/version.sh %D%/quiet.sh %D%/def
 suites += %D%/test_bench_verb %D%/test_tool_unattended %D%/test_tool_expect
 test_scripts += %D%/expect.sh %D%/sinks.sh %D%/rotation.sh %D%/typos.sh %D%/input.sh %D%/parents.sh %D%/lowered.sh
 test_scripts += %D%/medium.sh
+test_scripts += %D%/reports.sh
 test_scripts += %D%/other_release.sh
 suites += %D%/test_round_trips %D%/test_unordered
 test_scripts += %D%/writers.sh %D%/salvage.sh %D%/drop_damaged.sh %D%/topic_times.sh %D%/placement.sh %D%/seek.sh

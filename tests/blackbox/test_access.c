@@ -105,6 +105,10 @@ try_each_request(int fd, const struct topic_row *topic, int32_t partition)
 		wire_end(&request, 0);
 		expect_answer(fd, &request, topic->read);
 	}
+	if (!broker_is_serve()) {
+		wire_put_report(&request, 7, topic->name, partition, 0, "job");
+		expect_answer(fd, &request, topic->read);
+	}
 	wire_put_times(&request, 6, topic->name, partition, 0, 1);
 	expect_answer(fd, &request, topic->read);
 	for (int version = 1; version <= 3; version++) {

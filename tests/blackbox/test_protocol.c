@@ -286,7 +286,7 @@ struct field {
 
 /* PRODUCE's good values append, so they are not in this table; see produce_boundaries_that_are_good. */
 static const struct field fields[] = {
-	{ "PRODUCE apiKey", build_produce, AT_KEY, 2, { UNSUPPORTED(0), CORRUPT(4), CORRUPT(5), UNSUPPORTED(8), UNSUPPORTED(18),
+	{ "PRODUCE apiKey", build_produce, AT_KEY, 2, { UNSUPPORTED(0), CORRUPT(4), CORRUPT(5), UNSUPPORTED(9), UNSUPPORTED(18),
 		UNSUPPORTED(32767), UNSUPPORTED(-1), UNSUPPORTED(-32768), UNSUPPORTED(257), END } },
 	{ "PRODUCE apiVersion", build_produce, AT_VERSION, 2, { UNSUPPORTED(0), CORRUPT(2), UNSUPPORTED(4),
 		UNSUPPORTED(257), UNSUPPORTED(32767), UNSUPPORTED(-1), UNSUPPORTED(-32768), END } },

@@ -109,6 +109,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	else if (request.api_key == CODEC_GAP)
 		require(size == 22 + request.topic.length && request.fetch_offset >= 0 &&
 		    request.fetch_offset == bytes_get_i64(data + size - 8));
+	else if (request.api_key == CODEC_REPORT)
+		require(size == 25 + request.topic.length + request.reader.length && request.fetch_offset >= -1 &&
+		    request.reader.length <= CODEC_READER_NAME_MAX &&
+		    codec_topic_name_valid((const char *)data + size - request.reader.length, request.reader.length));
 	else if (request.api_key == CODEC_TIMES)
 		require(size == 26 + request.topic.length && request.fetch_offset >= 0 &&
 		    request.fetch_offset == bytes_get_i64(data + size - 12) && request.max_marks >= 1 &&

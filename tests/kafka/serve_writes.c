@@ -213,6 +213,9 @@ START_TEST(version_3_is_refused_with_any_ack)
 	wire_end(&request, 0);
 	session_send(fd, &request);
 	ck_assert_int_eq(wire_expect(fd, 3), WIRE_UNSUPPORTED_VERSION);
+	wire_put_report(&request, 4, "t", 0, 0, "job");
+	session_send(fd, &request);
+	ck_assert_int_eq(wire_expect(fd, 4), WIRE_UNSUPPORTED_VERSION);
 	serve_expect_stored(fd, "a", 0);
 	ck_assert(!serve_has_logged("Kafka client"));
 }

@@ -272,6 +272,19 @@ wire_put_times(struct wire_bytes *to, int32_t id, const char *topic, int32_t par
 }
 
 void
+wire_put_report(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int64_t offset, const char *reader)
+{
+	size_t start = wire_begin(to, WIRE_REPORT, 1, id);
+
+	wire_put_name(to, topic);
+	wire_put_i32(to, partition);
+	wire_put_i64(to, offset);
+	wire_put_i8(to, 0);
+	wire_put_name(to, reader);
+	wire_end(to, start);
+}
+
+void
 wire_put_fetch_v1(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int64_t offset,
     int32_t max_bytes)
 {

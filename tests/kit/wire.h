@@ -18,6 +18,7 @@ enum {
 	WIRE_FETCH = 2,
 	WIRE_METADATA = 3,
 	WIRE_TIMES = 5,
+	WIRE_REPORT = 8,
 
 	WIRE_NONE = 0,		/* acks */
 	WIRE_WRITTEN = 1,
@@ -96,6 +97,7 @@ void wire_put_fetch_v1(struct wire_bytes *to, int32_t id, const char *topic, int
 void wire_put_fetch(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int64_t offset,
     int32_t max_bytes, int32_t max_wait_ms, int32_t min_bytes);	/* v2 */
 void wire_put_times(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int64_t offset, int32_t max_marks);
+void wire_put_report(struct wire_bytes *to, int32_t id, const char *topic, int32_t partition, int64_t offset, const char *reader);
 /* All topics when topic is NULL. */
 void wire_put_metadata(struct wire_bytes *to, int32_t id, int version, const char *topic);
 

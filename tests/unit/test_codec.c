@@ -513,7 +513,7 @@ START_TEST(keys_and_versions)
 {
 	for (int key = -1; key <= 20; key++)
 		for (int version = -1; version <= 4; version++) {
-			bool known = key >= 1 && key <= 7 && version >= 1 &&
+			bool known = key >= 1 && key <= CODEC_REPORT && version >= 1 &&
 			    version <= (key > CODEC_FIND ? 1 : key == CODEC_FETCH || key == CODEC_FIND ? 2 : 3);
 			struct codec_request request;
 

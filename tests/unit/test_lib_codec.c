@@ -1250,6 +1250,76 @@ START_TEST(verifying_agrees_with_the_walk)
 }
 END_TEST
 
+/* ---- ACCESS and REPORT ---- */
+
+START_TEST(access_and_report_have_these_bytes)
+{
+	static const char access[] = "\0\0\0\17" "\0\7\0\1\0\0\0\0" "\0\1t" "\0\0\0\2";
+	static const char report[] = "\0\0\0\35" "\0\10\0\1\0\0\0\0" "\0\1t" "\0\0\0\2" "\0\0\0\0\0\0\0\3" "\1" "\0\3job";
+	uint8_t frame[sizeof(report) - 1];
+
+	ck_assert_uint_eq(lb_encode_access(frame, sizeof(frame), "t", 2), sizeof(access) - 1);
+	ck_assert_mem_eq(frame, access, sizeof(access) - 1);
+	ck_assert_uint_eq(lb_encode_access(NULL, 0, "t", -1), 0);
+	ck_assert_uint_eq(lb_encode_report(frame, sizeof(frame), &(struct lb_report){ "t", 2, 3, "job", true }), sizeof(frame));
+	ck_assert_mem_eq(frame, report, sizeof(frame));
+}
+END_TEST
+
+static const struct {
+	struct lb_report report;
+	bool is_valid;
+} reports[] = {
+	{ { "t", 0, -1, "a", false }, true },
+	{ { "t", INT32_MAX, INT64_MAX, "0123456789abcdef0123456789abcdef", true }, true },
+	{ { "t", 0, 0, "0123456789abcdef0123456789abcdefg", true }, false },
+	{ { "t", 0, -2, "a", false }, false },
+	{ { "t", -1, 0, "a", false }, false },
+	{ { "t", 0, 0, "", false }, false },
+	{ { "t", 0, 0, "a b", false }, false },
+	{ { "", 0, 0, "a", false }, false },
+};
+
+static uint8_t *
+put_text(uint8_t *to, const char *text)
+{
+	return mempcpy(bytes_put_u16(to, (uint16_t)strlen(text)), text, strlen(text));
+}
+
+static enum codec_error
+parse_exactly(const uint8_t *frame, size_t bytes)
+{
+	uint8_t *copy = exact_copy(frame, bytes);
+	struct codec_request request;
+	enum codec_error error = codec_parse_request(copy, bytes, &request);
+
+	free(copy);
+	return error;
+}
+
+START_TEST(both_ends_agree_on_a_valid_report)
+{
+	const struct lb_report *report = &reports[_i].report;
+	uint8_t frame[128] = { 0, CODEC_REPORT, 0, 1 }, *follows;
+	struct codec_request request;
+	size_t bytes;
+
+	follows = bytes_put_i64(bytes_put_i32(put_text(frame + 8, report->topic), report->partition), report->offset);
+	*follows = report->follows;
+	bytes = (size_t)(put_text(follows + 1, report->reader) - frame);
+	ck_assert_uint_eq(lb_encode_report(NULL, 0, report), reports[_i].is_valid ? 4 + bytes : 0);
+	ck_assert_int_eq(codec_parse_request(frame, bytes, &request), reports[_i].is_valid ? CODEC_NONE : CODEC_CORRUPT_REQUEST);
+	if (reports[_i].is_valid) {
+		ck_assert(request.fetch_offset == report->offset && request.follows == report->follows);
+		ck_assert_uint_eq(request.reader.length, strlen(report->reader));
+	}
+	for (size_t cut = 1; cut <= bytes + 1; cut++)
+		ck_assert(cut == bytes || parse_exactly(frame, cut) == CODEC_CORRUPT_REQUEST);
+	*follows = 2;
+	ck_assert_int_eq(parse_exactly(frame, bytes), CODEC_CORRUPT_REQUEST);
+}
+END_TEST
+
 /* ---- TIMES ---- */
 
 START_TEST(a_times_request_has_its_fields_and_limits)
@@ -1352,6 +1422,8 @@ add_metadata_and_walk(TCase *tests)
 	tcase_add_test(tests, golden_answers_fit_their_requests);
 	tcase_add_test(tests, produced_for_fewer_records_than_were_sent);
 	tcase_add_test(tests, fetched_that_was_not_asked_for);
+	tcase_add_test(tests, access_and_report_have_these_bytes);
+	tcase_add_loop_test(tests, both_ends_agree_on_a_valid_report, 0, sizeof(reports) / sizeof(reports[0]));
 	tcase_add_test(tests, a_times_request_has_its_fields_and_limits);
 	tcase_add_loop_test(tests, a_times_answer_is_checked, 0, sizeof(times_answers) / sizeof(times_answers[0]));
 	tcase_add_loop_test(tests, metadata_without_a_topic_that_was_asked_for, 1, 3);

@@ -206,6 +206,90 @@ START_TEST(expired_http_rows_make_room_for_other_readers)
 }
 END_TEST
 
+static void
+report_position(int64_t position, enum roster_state state, int64_t now_ns)
+{
+	roster_name_connection(&ticket, "job", 3, true, now_ns);
+	roster_note_report(&ticket, 7, position, state, now_ns);
+}
+
+/* Another connection of that reader, as a worker gets it from the previous one. */
+static struct roster_ticket
+move_named_connection(int64_t now_ns)
+{
+	struct roster_ticket named = { .socket = ticket.socket };
+
+	roster_note_read(&named, 7, 0, ROSTER_ACTIVE, now_ns);
+	roster_name_connection(&named, "job", 3, true, now_ns);
+	return (struct roster_ticket){ .socket = named.socket, .root = named.root };
+}
+
+START_TEST(a_reader_that_reports_has_one_row_with_its_saved_position)
+{
+	struct roster_ticket fetching = move_named_connection(AT(0));
+
+	ck_assert_int_eq(count_rows(AT(0)), 0);
+	roster_note_read(&fetching, 7, 30, ROSTER_ACTIVE, AT(0));
+	ck_assert(count_rows(AT(0)) == 1 && last.position == 30 && last.follows);
+	report_position(10, ROSTER_ACTIVE, AT(1));
+	roster_note_read(&fetching, 7, 50, ROSTER_WAITING, AT(2));
+	report_position(10, ROSTER_ACTIVE, AT(6));
+	ck_assert_int_eq(count_rows(AT(7)), 1);
+	ck_assert_str_eq(last.name, "job");
+	ck_assert(last.position == 10 && last.needs == 50 && last.idle_ns == AT(7) - AT(1) && !last.closed);
+	roster_name_connection(&ticket, "job", 3, false, AT(8));
+	roster_note_report(&ticket, 7, 50, ROSTER_WAITING, AT(8));
+	ck_assert(count_rows(AT(12)) == 1 && last.position == 50 && last.idle_ns == 0 && !last.follows);
+}
+END_TEST
+
+START_TEST(a_reported_row_outlives_its_connection_by_a_minute)
+{
+	struct roster_ticket fetching = move_named_connection(AT(0));
+
+	report_position(10, ROSTER_WAITING, AT(0));
+	roster_note_read(&fetching, 7, 50, ROSTER_ACTIVE, AT(0));
+	roster_remove(fetching.root);
+	roster_remove(ticket.root);
+	ck_assert(count_rows(AT(ROSTER_REPORT_S)) == 1 && !last.closed);
+	ck_assert(count_rows(AT(ROSTER_CLOSED_S)) == 1 && last.closed && last.received == 10);
+	ck_assert_int_eq(last.idle_ns, AT(ROSTER_CLOSED_S) - AT(0));
+	ck_assert_int_eq(count_rows(AT(ROSTER_CLOSED_S + 1)), 0);
+	roster_expire_http(AT(ROSTER_CLOSED_S + 1));
+	ck_assert_int_eq(count_rows(AT(0)), 0);
+}
+END_TEST
+
+/* Round 0: the supervisor notices first. Round 1: the refused FETCH comes first. */
+START_TEST(a_reader_that_reports_is_overtaken_once)
+{
+	struct roster_ticket fetching = move_named_connection(AT(0));
+	uint32_t cursor = 0;
+
+	report_position(10, ROSTER_ACTIVE, AT(0));
+	ck_assert(roster_next(&cursor, AT(0), &last));
+	if (_i == 0)
+		ck_assert(roster_count_overtaken(cursor, &last));
+	roster_note_overtaken(&fetching, 7, 20, true, AT(1));
+	report_position(20, ROSTER_ACTIVE, AT(5));
+	ck_assert(count_rows(AT(5)) == 1 && last.counted);
+	ck_assert_int_eq(roster_overtaken(7), 1);
+	roster_note_read(&fetching, 7, 90, ROSTER_ACTIVE, AT(6));
+	ck_assert(count_rows(AT(6)) == 1 && !last.counted && last.needs == 90);
+}
+END_TEST
+
+START_TEST(a_connection_that_changes_its_name_keeps_no_row)
+{
+	for (int i = 0; i < 2 * SMALL_ROWS; i++)
+		roster_name_connection(&ticket, "0123456789abcdef0123456789abcdef", ROSTER_NAME_BYTES - i % 2, false, AT(0));
+	ck_assert(!roster_is_incomplete(AT(0)));
+	roster_note_report(&ticket, 7, 10, ROSTER_ACTIVE, AT(0));
+	ck_assert_int_eq(count_rows(AT(0)), 1);
+	ck_assert_str_eq(last.name, "0123456789abcdef0123456789abcde");
+}
+END_TEST
+
 START_TEST(a_full_table_is_reported_and_its_rows_are_reused)
 {
 	for (int round = 0; round < 2; round++) {
@@ -262,6 +346,10 @@ main(void)
 	tcase_add_test(roster, a_finished_request_is_shown_for_a_while);
 	tcase_add_test(roster, a_producer_that_read_once_is_no_reader);
 	tcase_add_test(roster, expired_http_rows_make_room_for_other_readers);
+	tcase_add_test(roster, a_reader_that_reports_has_one_row_with_its_saved_position);
+	tcase_add_test(roster, a_reported_row_outlives_its_connection_by_a_minute);
+	tcase_add_loop_test(roster, a_reader_that_reports_is_overtaken_once, 0, 2);
+	tcase_add_test(roster, a_connection_that_changes_its_name_keeps_no_row);
 	tcase_add_test(roster, a_full_table_is_reported_and_its_rows_are_reused);
 	tcase_add_loop_test(roster, nonsense_in_the_table_does_no_harm, 0, 2);
 	return unit_run(suite);

@@ -171,6 +171,28 @@ lb_connection_times(struct lb_connection *connection, const char *topic, int32_t
 }
 
 static void
+on_access(void *context, bool restricted, const struct lb_error *error)
+{
+	struct call *call = context;
+
+	*(bool *)call->result = restricted;
+	settle(call, error);
+}
+
+enum lb_code
+lb_connection_ask_access(struct lb_connection *connection, const char *topic, int32_t partition, bool *restricted,
+    struct lb_error *error)
+{
+	struct call call = { .connection = connection, .error = error, .result = restricted };
+	enum lb_code code;
+
+	if (lb_source_busy(&connection->source))
+		return refuse_inside_callback(connection, error);
+	code = lb_request_access(connection, topic, partition, on_access, &call, error);
+	return code != LB_OK ? code : await(&call);
+}
+
+static void
 on_metadata(void *context, struct lb_metadata *metadata, const struct lb_error *error)
 {
 	struct call *call = context;

@@ -20,6 +20,8 @@ enum { CONNECTION_PARKED_MAX = 8, CONNECTION_BUCKETS = 128 };
 
 enum connection_state { CONNECTION_CONNECTING, CONNECTION_OPEN, CONNECTION_ENDED };
 
+typedef void lb_access_cb(void *context, bool restricted, const struct lb_error *error);
+
 struct operation {
 	struct operation *next;
 	struct operation **link;	/* the pointer to it in its queue */
@@ -46,6 +48,8 @@ struct operation {
 		lb_start_cb *start;
 		lb_times_cb *times;
 		lb_metadata_cb *metadata;
+		lb_access_cb *access;
+		lb_reported_cb *reported;
 	} user;
 	void *user_context;
 };
@@ -178,6 +182,8 @@ enum lb_code lb_request_find(struct lb_connection *connection, const char *topic
     bool unlimited, lb_found_cb *done, void *context, struct lb_error *error);
 enum lb_code lb_request_times(struct lb_connection *connection, const char *topic, int32_t partition, int64_t offset,
     int32_t max_marks, bool unlimited, lb_times_cb *done, void *context, struct lb_error *error);
+enum lb_code lb_request_access(struct lb_connection *connection, const char *topic, int32_t partition, lb_access_cb *done,
+    void *context, struct lb_error *error);
 /* `newest`: the version to try first. */
 enum lb_code lb_request_metadata(struct lb_connection *connection, int16_t newest, const char *const *topics, size_t topic_count,
     bool unlimited, lb_metadata_cb *done, void *context, struct lb_error *error);

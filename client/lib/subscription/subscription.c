@@ -15,6 +15,7 @@
 
 #include "client/lib/connection/address.h"
 #include "client/lib/error.h"
+#include "client/lib/logbroker-private.h"
 #include "common/clock.h"
 
 enum { EVENTS = 64 };
@@ -411,6 +412,13 @@ lb_subscription_grow_fetches(struct lb_subscription *subscription)
 {
 	if (subscription != NULL)
 		subscription->setting.grows = true;
+}
+
+void
+lb_subscription_set_reader(struct lb_subscription *subscription, const char *reader, bool follows)
+{
+	subscription->setting.name = reader;
+	subscription->setting.follows = follows;
 }
 
 void
