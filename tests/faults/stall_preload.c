@@ -1,7 +1,8 @@
 /*
  * Preloaded into a broker. A file CALL.HOW in the current directory changes that call for as long as the file exists.
- * CALL is "write" or "flush". HOW is "sleep" (state S, as on FUSE), "block" (state D, as on a block device),
- * "slow" (state D for one second), "crawl" (for 2.5 s) or "abort". A call that begins to wait creates the directory "stalled".
+ * CALL is "write", "flush" or "list", which is the creation of known/. HOW is "sleep" (state S, as on FUSE), "block" (state D, as
+ * on a block device), "slow" (state D for one second), "crawl" (for 2.5 s) or "abort". A call that begins to wait creates the
+ * directory "stalled".
  * The counters of every block device stand still, except while the file "device.busy" or "device.flushing" exists.
  */
 #undef _FORTIFY_SOURCE
@@ -85,6 +86,14 @@ open(const char *path, int flags, ...)
 	mode = (flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(arguments, mode_t) : 0;
 	va_end(arguments);
 	return openat(AT_FDCWD, path, flags, mode);
+}
+
+int
+mkdirat(int dir_fd, const char *path, mode_t mode)
+{
+	if (strcmp(path, "known") == 0)
+		stall_call("list");
+	return (int)syscall(SYS_mkdirat, dir_fd, path, mode);
 }
 
 ssize_t
