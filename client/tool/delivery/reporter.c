@@ -48,6 +48,12 @@ struct reporter {
 
 /* ---- the name ---- */
 
+static bool
+fits_name(char c)
+{
+	return codec_topic_name_valid((char[]){ 'a', c }, 2);
+}
+
 void
 reporter_choose_name(struct reporter_source *source, const char *path)
 {
@@ -58,14 +64,15 @@ reporter_choose_name(struct reporter_source *source, const char *path)
 	char *to = source->name;
 
 	for (const char *at = text; *at != '\0'; at++)
-		is_exact &= *at == '/' || codec_topic_name_valid((char[]){ 'a', *at }, 2);
+		is_exact &= *at == '/' || fits_name(*at);
 	if (!is_exact) {
 		to += snprintf(to, HASH_BYTES + 1, "%06x-", crc32c(text, length) & 0xffffff);
 		text += length - MIN(length, room);
 	}
-	for (; *text != '\0'; text++)
-		*to++ = *text == '/' ? '.' : codec_topic_name_valid((char[]){ 'a', *text }, 2) ? *text : '_';
-	*to = '\0';
+	memcpy(to, text, strlen(text) + 1);
+	for (; *to != '\0'; to++)
+		if (!fits_name(*to))
+			*to = *to == '/' ? '.' : '_';
 	free(absolute);
 }
 
