@@ -21,7 +21,6 @@ struct sink {
 	struct printer printer;		/* writes to one of those two */
 	struct progress progress;
 	struct runner runner;
-	int result;			/* enum tool_exit of a failure that was reported */
 };
 
 /* Call it before any thread starts. A refusal creates no file. Returns an enum tool_exit; call sink_close in any case. */
@@ -32,8 +31,11 @@ void sink_close(struct sink *sink);
 int32_t sink_choose_fetch_bytes(const struct sink *sink);
 bool sink_grows_fetches(const struct sink *sink);
 
-/* Returns false if it stops early: after a signal, after a failure that sets `result`, or if the output has closed or failed. */
-bool sink_deliver(struct sink *sink, const struct lb_batch *batch);
+/* True if no record counts as read before sink_finish. */
+bool sink_holds_records(const struct sink *sink);
+
+/* Returns an enum tool_exit, or DELIVERY_STOPPED. sink_flush reports an output that has failed. */
+int sink_deliver(struct sink *sink, const struct lb_batch *batch);
 
 /* Call it after the last batch. Writes what is left, and saves. Returns 0, or -1 after an error message. */
 int sink_flush(struct sink *sink);
