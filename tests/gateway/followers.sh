@@ -106,6 +106,30 @@ a_follower_that_died_without_a_lag_is_named_through_a_reload_a_restart_and_a_cra
 	stop_broker
 }
 
+is_reporting() {
+	logbroker clients --summary | grep -E " 0s [^ ]*$1$" >/dev/null
+}
+
+# The tool reports at its start, and then by its own clock. So it starts again after each step of the broker's clock.
+the_tools_follower_is_remembered_and_its_job_is_not() {
+	start
+	for _ in {0..7}; do
+		pass_time 45
+		logbroker consume --checkpoint job t >records 2>job.err
+		logbroker follow --checkpoint mailer t >records 2>mailer.err &
+		await is_reporting mailer
+		kill $!
+		wait $!
+	done
+	await is_unlisted_a_minute_later mailer
+	stop_broker
+	start
+	logbroker produce t <<<one
+	expect_gone '[^ "]*mailer' 1
+	shows metrics '^logbroker_gone_followers 1$'
+	stop_broker
+}
+
 # The follower has waited for longer than a name is kept.
 an_idle_follower_causes_no_writes_and_has_a_minute_to_return_after_a_crash() {
 	local before
@@ -234,6 +258,7 @@ verify_backup_and_restore_accept_the_file() {
 
 echo "Running suite(s): followers"
 check a_follower_that_died_without_a_lag_is_named_through_a_reload_a_restart_and_a_crash
+check the_tools_follower_is_remembered_and_its_job_is_not
 check an_idle_follower_causes_no_writes_and_has_a_minute_to_return_after_a_crash
 check positions_are_saved_every_ten_minutes_and_at_a_stop
 check a_job_raises_no_alarm_and_leaves_no_file
