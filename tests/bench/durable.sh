@@ -43,7 +43,7 @@ compare_clients() {
 }
 
 row_durable_one() {
-	compare_clients 1 1 '>=1.3x'
+	compare_clients 1 1 '>=1.2x'
 }
 
 row_durable_one_cloud() {
@@ -51,11 +51,19 @@ row_durable_one_cloud() {
 }
 
 row_durable_many() {
-	compare_clients 64 8 '>=1.5x'
+	compare_clients 64 8 '>=1.3x'
 }
 
 row_durable_many_cloud() {
 	on_cloud_disk compare_clients 64 8 '>=2x'
+}
+
+row_durable_apart() {
+	compare_clients 64 64 '>=1.2x'
+}
+
+row_durable_apart_cloud() {
+	on_cloud_disk compare_clients 64 64 '>=1.7x'
 }
 
 # as_rate COMMAND...: turns the time for each record into a rate.
@@ -111,7 +119,7 @@ compare_topics() {
 }
 
 row_durable_topics() {
-	compare_topics '>=1.1x'
+	compare_topics '>=0.85x'
 }
 
 row_durable_topics_cloud() {

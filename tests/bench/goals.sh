@@ -404,11 +404,11 @@ fi
 placement_rows='local_forced local_bulk local_roaming far_forced far_batches far_plain far_cold far_independent far_interval'
 http_rows='post post1 post_cpu keyed key_delim get sse topic_get topic_sse limit until polls catch_up local_posts far_posts'
 http_rows+=' linger_backlog linger_stream linger_wait'
-durable_rows='durable_one durable_many durable_file durable_quiet'
+durable_rows='durable_one durable_many durable_apart durable_file durable_quiet'
 http_rows+=' durable_topics'
 if can_make_disks; then
 	placement_rows+=' cloud_forced' http_rows+=' cloud_posts day_broker day_readers'
-	durable_rows+=' durable_one_cloud durable_many_cloud durable_file_cloud'
+	durable_rows+=' durable_one_cloud durable_many_cloud durable_apart_cloud durable_file_cloud'
 	http_rows+=' durable_topics_cloud durable_wide_cloud durable_writes'
 elif [ -z "${BENCH_ROWS:-}" ]; then
 	echo 'bench: the rows on the cloud disk are left out; they need root, /dev/fuse and a loop device' >&2

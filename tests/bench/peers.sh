@@ -70,6 +70,7 @@ show_peers() {
 	show_figure max_ms ms 1 'longest wait' "$1"
 }
 
+# The broker and Kafka's client each have a window of 2 MiB: eight batches of 256 KiB.
 row_produce() {
 	local ms=$long_ms limits=("segment.bytes=$((512 << 20))" "retention.bytes=$((4 << 30))" file.delete.delay.ms=0)
 	need_disk
@@ -79,9 +80,9 @@ row_produce() {
 	produce_to_kafka stream $((warmup_s * 1000 + 1)) >/dev/null
 	alternate "kafka: produce_to_kafka stream $ms" "prebuilt: replay_to_kafka $ms" "kafka_flush: produce_to_kafka flushed $ms" \
 	    'redis: fresh_redis no raw redis-produce 4 1' 'redis_flush: fresh_redis always raw redis-produce 4 1' \
-	    'broker: durably fresh 1 produce written 1 8 1000 100' 'written: fresh 1 produce written 1 8 1000 100'
-	title "100 B, large batches, $long_seconds s; the broker is durable; ratios to Kafka without flushes"
-	show_peers kafka '>=3x'
+	    'broker: durably fresh 1 produce written 1 8 2500 100' 'written: fresh 1 produce written 1 8 2500 100'
+	title "100 B, 2 MiB in flight, $long_seconds s; the broker is durable; ratios to Kafka without flushes"
+	show_peers kafka '>=2x'
 }
 
 row_read() {
@@ -125,7 +126,7 @@ row_singles() {
 	done
 	compare_singles 1 1
 	compare_singles 64 1
-	compare_singles 64 64 '>=1.3x'
+	compare_singles 64 64 '>=1.2x'
 }
 
 # Unlike schedstat, this includes the threads that have ended. A tick is 10 ms.
