@@ -228,6 +228,35 @@ START_TEST(a_failed_log_is_reopened_from_the_journal)
 }
 END_TEST
 
+START_TEST(dump_beside_the_broker_has_each_acknowledged_record)
+{
+	char command[TEXT_BYTES];
+
+	start_journaled();
+	broker_thaw_worker(&broker, broker.workers[0]);
+	for (int i = 0; i < 3; i++) {
+		produce_round();
+		snprintf(command, sizeof(command), "[ $(logbroker dump -o jsonl data/b-0 | wc -l) = %lld ]", (long long)end);
+		admin_run(&broker, command);
+	}
+	check_and_stop();
+}
+END_TEST
+
+START_TEST(a_removed_segment_refuses_the_next_append)
+{
+	start_journaled();
+	admin_run(&broker, "rm data/a-0/*.log");
+	broker_thaw_worker(&broker, broker.workers[0]);
+	ck_assert_int_eq(wire_produce_one(fd, "a", 0, WIRE_FORCED, "x", 1, NULL), WIRE_STORAGE_FAILURE);
+	ck_assert(broker_wait_log(&broker, "was removed or replaced from outside", ADMIN_WAIT_MS));
+	ck_assert_int_eq(wire_produce_one(fd, "b", 0, WIRE_FORCED, "x", 1, NULL), WIRE_OK);
+	close(fd);
+	broker_kill(&broker);
+	broker_end(&broker);
+}
+END_TEST
+
 /* The journal of worker 1 is unreadable. `_i` is 1 if a new topic has moved the partitions to other workers. */
 START_TEST(a_worker_reads_the_journal_of_another_only_if_partitions_have_moved)
 {
@@ -470,6 +499,8 @@ main(void)
 	tcase_add_test(tests, a_trim_fails_until_a_damaged_journal_is_deleted);
 	tcase_add_test(tests, a_trim_fails_until_an_undeletable_journal_is_deleted);
 	tcase_add_test(tests, a_failed_log_is_reopened_from_the_journal);
+	tcase_add_test(tests, dump_beside_the_broker_has_each_acknowledged_record);
+	tcase_add_test(tests, a_removed_segment_refuses_the_next_append);
 	tcase_add_loop_test(tests, a_worker_reads_the_journal_of_another_only_if_partitions_have_moved, 0, 2);
 	tcase_add_test(tests, a_start_on_a_full_disk_serves_journaled_records_and_waits_for_space);
 	tcase_add_test(tests, a_backup_names_the_records_that_only_the_journal_has);

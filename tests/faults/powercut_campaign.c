@@ -169,7 +169,8 @@ report_event(struct campaign *campaign)
 {
 	char path[BROKER_PATH_BYTES];
 
-	check_end(campaign->check);
+	if (campaign->check != NULL)
+		check_end(campaign->check);
 	keep_events(campaign, path, sizeof(path));
 	ck_abort_msg("%s, %s names: event %zu: %s: %s. LOGBROKER_TEST_SEED=%" PRIu64 "; all events are kept in %s",
 	    campaign->settings->name, profile_name(campaign), campaign->event, campaign->why,
@@ -284,8 +285,8 @@ is_in_focus(struct campaign *campaign)
 	return campaign->event < campaign->focus_end;
 }
 
-/* Once through all of it. */
-static void
+/* Once through all of it. Returns the ledger of the whole recording. */
+static struct ledger *
 rehearse(struct campaign *campaign)
 {
 	begin_pass(campaign, 0);
@@ -294,7 +295,8 @@ rehearse(struct campaign *campaign)
 		campaign->focus_count += is_in_focus(campaign);
 	}
 	judge_recording(campaign);
-	end_pass(campaign);
+	model_free(campaign->model);
+	return campaign->ledger;
 }
 
 /* What does not change anything, nor promise anything, leaves the same states. */
@@ -350,8 +352,8 @@ campaign_run(const struct campaign_settings *settings, const struct recording *r
 	snprintf(work_path, sizeof(work_path), "%.400s/states", recording->broker.directory);
 	ck_assert_int_eq(mkdir(work_path, 0700), 0);
 	running = &campaign;
+	check.whole = rehearse(&campaign);
 	campaign.check = check_begin(&check);
-	rehearse(&campaign);
 	stride = campaign.focus_count * STATES_OF_EVENT / (uint64_t)settings->states + 1;
 	for (int pass = 0; pass < PASSES_MAX && !has_enough(&campaign); pass++)
 		run_pass(&campaign, &states, stride);
@@ -361,6 +363,7 @@ campaign_run(const struct campaign_settings *settings, const struct recording *r
 	campaign.result.replays = check_replays(campaign.check);
 	campaign.result.full_starts = check_full_starts(campaign.check);
 	check_end(campaign.check);
+	ledger_free(check.whole);
 	image_free(&campaign.image);
 	powercut_log_free(&campaign.log);
 	free(campaign.trees.slots);

@@ -32,6 +32,11 @@ enum { CHECK_WHY_BYTES = 1024, CHECK_PATH_BYTES = 512 };
 
 struct check_settings {
 	struct partition_settings partition;
+	/*
+	 * Of the whole recording; its records have the same numbers as in the ledger of any earlier moment. A journal may get a
+	 * record before its segment does, but the segment must get it too, at the same place.
+	 */
+	struct ledger *whole;
 	const char *work_path;		/* a directory in memory, for the states */
 	void (*on_end)(int number);	/* the process ends by that signal, in the middle of anything */
 };

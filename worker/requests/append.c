@@ -57,18 +57,23 @@ append_assign_offsets(struct lane *lane, size_t batches, int64_t records, int64_
 	retain_appended(lane);
 }
 
-static void
+/* Returns false if the log has failed instead. */
+static bool
 begin_append(struct lane *lane)
 {
 	struct segment_append *append = &lane->append;
-	size_t room = (size_t)partition_room(lane->log);
+	size_t room = (size_t)partition_room(lane->log), batches = 0;
 
 	*append = (struct segment_append){ 0 };
 	for (struct reply *r = lane->to_write.first; r != NULL && append->bytes + r->staged_bytes <= room; r = r->next) {
 		append->bytes += r->staged_bytes;
 		append->count += r->record_count;
-		lane->append_batches++;
+		batches++;
 	}
+	append->is_held = partition_may_hold(lane->log, append->bytes);
+	if (!append->is_held && !flush_write_held(lane))
+		return false;
+	lane->append_batches = batches;
 	/* The index draft and the stage end with the same batch, so they cover the same records if their sizes are equal. */
 	if (append->bytes == stage_bytes(lane) && append->bytes == (size_t)lane->draft.end.position)
 		append->draft = &lane->draft;
@@ -76,6 +81,7 @@ begin_append(struct lane *lane)
 	fetch_keep_recent(lane);
 	partition_append_begin(lane->log, append);
 	index_draft_restart(&lane->draft, &append->index, append->segment->bytes + (int64_t)append->bytes);
+	return true;
 }
 
 static void
@@ -149,8 +155,9 @@ append_staged(struct lane *lane)
 {
 	bool on_thread;
 
-	begin_append(lane);
-	on_thread = may_take_long(lane) && may_use_thread(lane);
+	if (!begin_append(lane))
+		return;
+	on_thread = !lane->append.is_held && may_take_long(lane) && may_use_thread(lane);
 	lane->worker->last_appended = lane;
 	if (on_thread) {
 		lane->append_job = (struct job){ run_append, append_done, NULL };

@@ -13,6 +13,12 @@ enum commit_way flush_start_due(struct lane *lane);
 /* Makes a flush due for all written records. A worker that leaves or stops ignores this: it or its replacement flushes anyway. */
 void flush_request_all(struct worker *worker);
 
+/*
+ * Writes the lane's held records (storage/tail.h), if it has any. Returns false if the log has failed by that. Its producers are
+ * then refused, at the latest by flush_ended.
+ */
+bool flush_write_held(struct lane *lane);
+
 /* Call these around every job that flushes the log. A roll is one. */
 void flush_begun(struct lane *lane);
 void flush_ended(struct lane *lane);

@@ -88,6 +88,8 @@ roll_with_batch(struct lane *lane)
 void
 rolling_start(struct lane *lane, bool alone)
 {
+	if (!flush_write_held(lane))
+		return;
 	lane->roll = alone ? roll_with_batch(lane) : partition_roll_begin(lane->log, NULL, 0, 0);
 	if (lane->roll == NULL) {
 		roll_failed(lane, alone, errno);
