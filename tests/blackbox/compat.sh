@@ -479,7 +479,7 @@ released_examples_run() {
 
 # Each list_ function takes a directory of programs.
 list_symbols() {
-	nm -D --defined-only "$1"/.libs/liblogbroker{,-event}.so.0 | awk 'NF == 3 { print $2, $3 }'
+	nm -D --defined-only "$1"/.libs/liblogbroker{,-event}.so.0 | awk 'NF == 3 && !/LOGBROKER_PRIVATE/ { print $2, $3 }'
 }
 
 # A function that joined a released symbol version would let a new program start with the old library, and fail at the call.

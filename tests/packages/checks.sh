@@ -140,7 +140,7 @@ the_libraries_are_installed() {
 
 man_finds_every_function() {
 	nm -D --defined-only "$(pkg-config --variable=libdir liblogbroker)"/liblogbroker{,-event}.so |
-	    grep -o 'lb_[a-z0-9_]*' | xargs man -w
+	    grep -v LOGBROKER_PRIVATE | grep -o 'lb_[a-z0-9_]*' | xargs man -w
 }
 
 only_the_broker_is_enabled() {
