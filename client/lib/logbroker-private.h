@@ -1,6 +1,6 @@
 /*
- * Calls for the programs of this project. They are exported as LOGBROKER_PRIVATE, and can change in any release, so this header
- * is not installed. The rules of logbroker.h apply.
+ * Calls for the programs of this project. They can change in any release, so this header is not installed. They are exported as
+ * LOGBROKER_PRIVATE, because with --disable-static the programs use the shared library. The rules of logbroker.h apply.
  */
 #ifndef LOGBROKER_PRIVATE_H
 #define LOGBROKER_PRIVATE_H
