@@ -216,10 +216,23 @@ dropping_the_journal_accepts_no_missing_log() {
 	rm -r data/a-0
 	has_status 6 logbroker verify data >verify.out
 	grep -q "rm '.*/known/a-0' && logbroker repair --drop-journal --apply '.*'$" verify.out
+	has_status 6 logbroker repair --apply data >repair.out
+	grep -q "rm '.*/known/a-0' && logbroker repair --drop-journal --apply '.*'$" repair.out
+	has_status 2 logbroker repair --drop-journal --apply data >repair.out 2>repair.err
+	grep -q "a-0: the log is missing.* rm '.*/known/a-0' && logbroker repair --drop-journal --apply '.*'$" repair.err
+	has_status 1 has_no_journal
+}
+
+accepting_one_missing_log_keeps_the_records_of_another() {
+	cut_power
+	rm -r data/a-0
+	mv data/b-0 aside
+	rm data/known/a-0
+	has_status 2 logbroker repair --drop-journal --apply data >repair.out 2>repair.err
+	mv aside data/b-0
 	has_status 6 logbroker repair --drop-journal --apply data >repair.out 2>repair.err
-	has_no_journal
 	start_broker
-	grep -q "a-0: stays closed: its directory has no log.* rm '[^']*'$" broker.err
+	has_records b b $last
 	stop_broker
 }
 
@@ -348,6 +361,7 @@ check a_longer_log_in_the_place_of_another_is_reported
 check one_command_releases_the_journal_of_a_deleted_topic b
 check one_command_releases_the_journal_of_a_deleted_topic 'a b'
 check dropping_the_journal_accepts_no_missing_log
+check accepting_one_missing_log_keeps_the_records_of_another
 check dropping_the_journal_keeps_the_records_that_fit
 check one_command_opens_the_copy_of_a_running_broker
 check verify_fails_if_the_link_to_a_partition_leads_nowhere

@@ -47,6 +47,7 @@ a_missing_log_stays_closed_until_it_is_back() {
 	grep -q '"path":"data/a-0","findings":\[{"kind":"missing_log"' verify.out
 	has_status 6 logbroker repair --drop-journal --apply data >repair.out 2>repair.err
 	grep -q 'data/a-0: the log is missing' repair.out
+	has_status 1 grep -q 'a broker is running' repair.out
 	start_broker
 	is_closed a
 	has_records b
@@ -59,6 +60,21 @@ a_missing_log_stays_closed_until_it_is_back() {
 	start_broker
 	has_records a
 	stop_broker
+}
+
+# The broker leaves an empty directory in the place of a missing one.
+dump_fails_for_a_missing_log() {
+	fill
+	stop_broker
+	rm -r data/a-0
+	has_status 6 logbroker dump --framing lines data >dump.out 2>dump.err
+	cmp dump.out <(seq 3)
+	grep -q 'data/a-0: the log is missing' dump.err
+	mkdir data/a-0
+	has_status 6 logbroker dump data/a-0 2>dump.err
+	grep -q 'data/a-0: the log is missing' dump.err
+	rm data/known/a-0
+	logbroker dump data/a-0
 }
 
 # FILE: the output that has the command.
@@ -168,6 +184,7 @@ a_backup_keeps_a_missing_log_and_restores_it() {
 
 check a_missing_log_stays_closed_until_it_is_back stop_broker gone
 check a_missing_log_stays_closed_until_it_is_back kill_broker empty
+check dump_fails_for_a_missing_log
 check the_printed_command_accepts_the_loss broker.err
 check the_printed_command_accepts_the_loss verify.out
 check a_log_that_opens_in_a_new_worker_is_listed

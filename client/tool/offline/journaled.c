@@ -10,6 +10,7 @@
 #include "client/shared/tool.h"
 #include "common/lockfile.h"
 #include "worker/recovery/cut.h"
+#include "worker/recovery/missing.h"
 #include "worker/recovery/replay.h"
 #include "worker/storage/segment.h"
 #include "worker/storage/syscalls.h"
@@ -177,6 +178,26 @@ explain_drop(const struct journal_run *run, enum replay_verdict verdict)
 	return NULL;
 }
 
+/* A listed log may come back, and then needs its records. The journal is shared, so the command for one log must not drop them. */
+static int
+check_missing_logs(const struct offline_log *data, const struct journal_set *set)
+{
+	int result = TOOL_DONE;
+
+	for (size_t i = 0; i < set->run_count; i++) {
+		const struct journal_entry *run = &set->runs[i].entry;
+		char advice[4 * PATH_MAX] = "";
+
+		if (missing_is_listed(data->dir_fd, run->name) == 0 || replay_judge(data->dir_fd, run) != REPLAY_NO_LOG)
+			continue;
+		offline_advise_missing(advice, sizeof(advice), data->path, run->name, true);
+		tool_say("%s/%s: the log is missing, so the journal with its offsets %" PRId64 " to %" PRId64 " stays. First %s",
+		    data->path, run->name, run->offset, run->end_offset - 1, advice);
+		result = TOOL_USAGE;
+	}
+	return result;
+}
+
 static int
 drop_runs(const struct offline_log *data, const struct journal_set *set, bool apply)
 {
@@ -229,8 +250,10 @@ journaled_drop(const struct offline_log *data, bool apply)
 		    set.error == ENOTSUP ? "it is from a later version; run that version" : tool_explain(set.error));
 		return TOOL_INTERNAL;
 	}
-	result = drop_runs(data, &set, apply);
-	if (result != TOOL_INTERNAL && remove_files(data, &set, apply) == -1)
+	result = check_missing_logs(data, &set);
+	if (result == TOOL_DONE)
+		result = drop_runs(data, &set, apply);
+	if ((result == TOOL_DONE || result == TOOL_CORRUPTION) && remove_files(data, &set, apply) == -1)
 		result = TOOL_INTERNAL;
 	journal_set_free(&set);
 	return result;

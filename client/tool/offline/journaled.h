@@ -28,7 +28,8 @@ void journaled_restore(struct journaled *journaled, const struct offline_log *lo
 
 /*
  * Restores the records of all logs in the data directory `data`, names those that fit no log, and removes the journals. Without
- * `apply`, only says so. The caller holds the lock. Returns TOOL_DONE, TOOL_CORRUPTION if records are given up, or TOOL_INTERNAL.
+ * `apply`, only says so. The caller holds the lock. Returns TOOL_DONE, TOOL_CORRUPTION if records are given up, TOOL_INTERNAL, or
+ * TOOL_USAGE if a listed log is missing and has records there; nothing is changed then.
  */
 int journaled_drop(const struct offline_log *data, bool apply);
 

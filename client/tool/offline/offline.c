@@ -13,7 +13,9 @@
 #include "client/shared/tool.h"
 #include "common/codec.h"
 #include "common/lockfile.h"
+#include "common/quote.h"
 #include "common/topics.h"
+#include "worker/recovery/missing.h"
 #include "worker/storage/file.h"
 #include "worker/storage/segment.h"
 
@@ -355,6 +357,16 @@ offline_close_log(struct offline_log *log)
 		close(log->dir_fd);
 }
 
+void
+offline_advise_missing(char *to, size_t size, const char *data_dir, const char *name, bool has_journal)
+{
+	char real[PATH_MAX];
+	char *quoted = quote_escape(realpath(data_dir, real) != nullptr ? real : data_dir);
+
+	missing_advise(to, size, quoted != nullptr ? quoted : "DATA_DIR", name, true, has_journal);
+	free(quoted);
+}
+
 /* ---- the lock ---- */
 
 /* Opens the lock in one of the data directories. -1: there is none, or errno is not ENOENT. */
@@ -373,6 +385,8 @@ offline_is_running(void *with)
 	const struct offline_log *log = with;
 	char path[PATH_MAX];
 
+	if (log->lock_fds[0] != -1 || log->lock_fds[1] != -1)	/* This process holds the lock. */
+		return false;
 	for (int i = 0; i < 2; i++) {
 		int fd = open_lock(log, i, O_RDONLY, path);
 		int held = fd == -1 ? errno != ENOENT : lockfile_is_held(fd);

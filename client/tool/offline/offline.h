@@ -53,7 +53,10 @@ bool offline_is_absent(const struct offline *offline, size_t at, struct offline_
 int offline_open_data_dir(const struct offline *offline, struct offline_log *data);
 void offline_close_log(struct offline_log *log);
 
-/* Is a broker (or a repair) at work on the log, now? `log` is a struct offline_log. True also when nobody can say. */
+/* Appends to the text in `to` how to bring the listed log `name` back, and the command that accepts its loss. */
+void offline_advise_missing(char *to, size_t size, const char *data_dir, const char *name, bool has_journal);
+
+/* Is a broker (or another repair) at work on the log, now? `log` is a struct offline_log. True also when nobody can say. */
 bool offline_is_running(void *log);
 
 /* Who is at work on it; "" when the lock's file does not tell. */

@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/quote.h"
 #include "worker/recovery/missing.h"
 #include "worker/storage/file.h"
 
@@ -34,34 +33,50 @@ has_no_log(int dir_fd)
 	return is_new;
 }
 
-static void
-report_missing(struct report *report, const struct offline_log *log, const char *data_dir, const char *name)
+/* Where a missing log is listed. */
+struct entry {
+	const char *data_dir, *name;
+	char real[PATH_MAX];	/* `name` may point into it */
+};
+
+/* Reads the list before the directory, because a running broker lists a new log only after it has created it. */
+static bool
+find_entry(const struct offline_log *log, struct entry *entry)
+{
+	const char *paths[2] = { log->path, log->data_dirs[1][0] != '\0' ? realpath(log->path, entry->real) : nullptr };
+
+	for (int i = 0; i < 2 && paths[i] != nullptr; i++)
+		if (is_listed_in(log->data_dirs[i], paths[i]) && has_no_log(log->dir_fd)) {
+			entry->data_dir = log->data_dirs[i];
+			entry->name = basename(paths[i]);
+			return true;
+		}
+	return false;
+}
+
+bool
+vanished_is_missing(const struct offline_log *log)
+{
+	struct entry entry;
+
+	return find_entry(log, &entry);
+}
+
+bool
+vanished_report(struct report *report, const struct offline_log *log)
 {
 	struct examine e = { .first = -1, .end = -1, .last.base = -1, .findings[FINDING_CORRUPTION] = 1 };
 	struct finding finding = finding_new(FINDING_NO_LOG);
-	char real[PATH_MAX], advice[4 * PATH_MAX] = "stop the broker; then ";
-	char *quoted = quote_escape(realpath(data_dir, real) != nullptr ? real : data_dir);
+	char advice[4 * PATH_MAX] = "stop the broker; then ";
+	struct entry entry;
 
+	if (!find_entry(log, &entry))
+		return log->dir_fd == -1;
 	journaled_find(&e.journaled, log);
-	missing_advise(advice, sizeof(advice), quoted != nullptr ? quoted : "DATA_DIR", name, true, e.journaled.awaits_log);
-	free(quoted);
+	offline_advise_missing(advice, sizeof(advice), entry.data_dir, entry.name, e.journaled.awaits_log);
 	finding.why = advice;
 	report_log_begin(report, log);
 	report_finding(report, &finding);
 	report_log_end(report, &e, offline_is_running((void *)(uintptr_t)log), nullptr);
-}
-
-/* Reads the list before the directory, because a running broker lists a new log only after it has created it. */
-bool
-vanished_report(struct report *report, const struct offline_log *log)
-{
-	char real[PATH_MAX];
-	const char *paths[2] = { log->path, log->data_dirs[1][0] != '\0' ? realpath(log->path, real) : nullptr };
-
-	for (int i = 0; i < 2 && paths[i] != nullptr; i++)
-		if (is_listed_in(log->data_dirs[i], paths[i]) && has_no_log(log->dir_fd)) {
-			report_missing(report, log, log->data_dirs[i], basename(paths[i]));
-			return true;
-		}
-	return log->dir_fd == -1;
+	return true;
 }

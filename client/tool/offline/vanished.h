@@ -7,4 +7,7 @@
 /* Returns true if there is no log to examine; the report then has the whole partition. `log` may be absent. */
 bool vanished_report(struct report *report, const struct offline_log *log);
 
+/* Returns true if the log is listed and missing. `log` may be absent. */
+bool vanished_is_missing(const struct offline_log *log);
+
 #endif
