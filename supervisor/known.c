@@ -5,8 +5,6 @@
 #include <errno.h>
 #include <event2/event.h>
 #include <fcntl.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -14,23 +12,21 @@
 #include <unistd.h>
 
 #include "common/config/placement.h"
-#include "common/log.h"
+#include "supervisor/status/saver.h"
 
 /* More new files than this would slow the start down, so they are created while the broker serves. */
 constexpr int AWAITED_PARTITIONS_MAX = 100;
-constexpr size_t THREAD_STACK_BYTES = 256 * 1024;
 
 enum state : uint8_t { STATE_CLOSED, STATE_DUE, STATE_LISTED };
 
-/* A running thread owns `states` and `error`. */
+/* A running save owns `states`. */
 struct known {
 	int data_fd;
 	const struct topics *topics;
 	const struct boards *boards;
 	struct event *timer;	/* pending while a log is not listed, or the thread runs */
-	int error, logged_error;	/* errno of the last update */
-	bool has_begun, has_thread;
-	pthread_t thread;
+	struct saver saver;
+	bool has_begun;
 	enum state states[];	/* by the number of the partition among those of all topics */
 };
 
@@ -111,20 +107,23 @@ update_entries(struct known *known, int dir_fd)
 	return fsync(known->data_fd);	/* the list itself may be new */
 }
 
-static void *
+static int
 run_update(void *context)
 {
 	constexpr int flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
 	struct known *known = context;
-	int fd = openat(known->data_fd, TOPICS_KNOWN_NAME, flags);
+	int fd = openat(known->data_fd, TOPICS_KNOWN_NAME, flags), error;
 
 	if (fd == -1 && errno == ENOENT && mkdirat(known->data_fd, TOPICS_KNOWN_NAME, 0750) == 0)
 		fd = openat(known->data_fd, TOPICS_KNOWN_NAME, flags);
-	known->error = fd == -1 || update_entries(known, fd) == -1 ? errno : 0;
+	error = fd == -1 || update_entries(known, fd) == -1 ? errno : 0;
 	if (fd != -1)
 		close(fd);
-	return nullptr;
+	return error;
 }
+
+static const struct saver_task TASK = { run_update, "list the open logs in " TOPICS_KNOWN_NAME "/ of data_dir",
+	"until that works, a log whose directory vanishes may begin again at offset 0" };
 
 /* ---- in the loop ---- */
 
@@ -147,41 +146,9 @@ read_boards(struct known *known)
 }
 
 static void
-end_update(struct known *known)
-{
-	known->has_thread = false;
-	if (known->error != 0 && known->error != known->logged_error)
-		log_warning("cannot list the open logs in " TOPICS_KNOWN_NAME "/ of data_dir: %s; until that works, a log whose "
-		    "directory vanishes may begin again at offset 0", strerror(known->error));
-	known->logged_error = known->error;
-}
-
-/* The thread takes no signals. Its stack is small, because glibc keeps it. */
-static void
-start_update(struct known *known)
-{
-	pthread_attr_t attributes;
-	sigset_t all, before;
-	int error;
-
-	pthread_attr_init(&attributes);
-	pthread_attr_setstacksize(&attributes, THREAD_STACK_BYTES);
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	error = pthread_create(&known->thread, &attributes, run_update, known);
-	pthread_sigmask(SIG_SETMASK, &before, nullptr);
-	pthread_attr_destroy(&attributes);
-	known->has_thread = error == 0;
-	if (error != 0) {
-		known->error = error;
-		end_update(known);
-	}
-}
-
-static void
 arm_timer(struct known *known)
 {
-	if (known->has_thread || has_state(known, STATE_DUE) || has_state(known, STATE_CLOSED))
+	if (known->saver.is_running || has_state(known, STATE_DUE) || has_state(known, STATE_CLOSED))
 		evtimer_add(known->timer, &(struct timeval){ .tv_sec = 1 });
 }
 
@@ -190,12 +157,11 @@ known_look(struct known *known)
 {
 	if (!known->has_begun)
 		return;
-	if (known->has_thread && pthread_tryjoin_np(known->thread, nullptr) == 0)
-		end_update(known);
-	if (!known->has_thread) {
+	saver_collect(&known->saver);
+	if (!known->saver.is_running) {
 		read_boards(known);
 		if (has_state(known, STATE_DUE))
-			start_update(known);
+			saver_start(&known->saver, &TASK, known);
 	}
 	arm_timer(known);
 }
@@ -230,12 +196,11 @@ known_begin(struct known *known)
 
 	known->has_begun = true;
 	read_boards(known);
-	start_update(known);
+	saver_start(&known->saver, &TASK, known);
 	clock_gettime(CLOCK_REALTIME, &deadline);
 	if (placement_partitions(known->topics) <= AWAITED_PARTITIONS_MAX)
 		deadline.tv_sec++;
-	if (known->has_thread && pthread_timedjoin_np(known->thread, nullptr, &deadline) == 0)
-		end_update(known);
+	saver_wait(&known->saver, &deadline);
 	arm_timer(known);
 }
 
@@ -244,15 +209,10 @@ known_free(struct known *known)
 {
 	if (known == nullptr)
 		return;
-	if (known->has_thread) {
-		pthread_join(known->thread, nullptr);
-		end_update(known);
-	}
+	saver_wait(&known->saver, nullptr);
 	read_boards(known);
-	if (has_state(known, STATE_DUE)) {
-		run_update(known);
-		end_update(known);
-	}
+	if (has_state(known, STATE_DUE))
+		saver_run_here(&known->saver, &TASK, known);
 	event_free(known->timer);
 	free(known);
 }

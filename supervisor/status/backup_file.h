@@ -11,18 +11,15 @@
 #ifndef SUPERVISOR_BACKUP_FILE_H
 #define SUPERVISOR_BACKUP_FILE_H
 
-#include <pthread.h>
-
 #include "supervisor/status/backup.h"
+#include "supervisor/status/saver.h"
 
-/* The owner sets data_fd and zeroes the rest. A running thread owns `line` and `error`. */
+/* The owner sets data_fd and zeroes the rest. A running save owns `line`. */
 struct backup_file {
 	int data_fd;		/* borrowed */
 	struct backup saved;	/* what the file has, or is getting */
 	char line[64];
-	int error, logged_error;	/* errno of the last save */
-	bool has_thread;
-	pthread_t thread;
+	struct saver saver;
 };
 
 /* `max_age_ms` is max_backup_age in all three functions. While that is off, no file is kept. */
