@@ -380,6 +380,20 @@ START_TEST(every_correlation_id_comes_back)
 }
 END_TEST
 
+START_TEST(a_report_beyond_the_watermark_is_out_of_range)
+{
+	struct wire_bytes request = { 0 };
+
+	fd = session_open(NULL);
+	for (int64_t offset = -1; offset <= 1; offset++) {
+		wire_put_report(&request, 1, "t", 0, offset, "job");
+		ck_assert_int_eq(wire_ask(fd, &request, NULL), offset > 0 ? WIRE_OFFSET_OUT_OF_RANGE : WIRE_OK);
+		wire_bytes_free(&request);
+	}
+	session_close(fd);
+}
+END_TEST
+
 START_TEST(produce_boundaries_that_are_good)
 {
 	int64_t base;
@@ -1831,6 +1845,8 @@ main(void)
 	tcase_add_test(refusals, requests_of_kafka_are_unsupported);
 	tcase_add_test(refusals, bug_F9_ack_none_is_silent);
 	tcase_add_test(refusals, silent_refusals_are_counted);
+	if (!broker_is_serve())
+		tcase_add_test(refusals, a_report_beyond_the_watermark_is_out_of_range);
 
 	tcase_add_test(names, topic_names);
 	tcase_add_test(names, bug_I5_names_make_no_path);

@@ -385,6 +385,22 @@ START_TEST(an_exact_name_retires_a_follower_that_looks_connected)
 }
 END_TEST
 
+START_TEST(a_forgotten_name_must_follow_for_the_whole_time_again)
+{
+	struct roster_ticket ticket = add_follower("old", 0, GONE_FOLLOWING_S);
+
+	roster_note_read(&ticket, 0, END, ROSTER_FINISHED, view.now_ns);
+	pass_time(GONE_FOLLOWING_S);
+	ck_assert_uint_eq(gone_forget(&view, "old", NULL, ignore_name, NULL), 1);
+	pass_time(1);
+	roster_note_read(&ticket, 0, END, ROSTER_WAITING, view.now_ns);
+	pass_time(1);
+	roster_remove(ticket.root);
+	pass_time(1);
+	ck_assert_uint_eq(gone.count, 0);
+}
+END_TEST
+
 /* The roster keeps the closed connection for another minute. */
 START_TEST(a_follower_can_be_forgotten_as_soon_as_it_disconnects)
 {
@@ -422,6 +438,7 @@ main(void)
 	tcase_add_test(tests, a_share_that_has_just_left_does_not_hide_a_dead_one);
 	tcase_add_test(tests, after_a_start_any_number_of_followers_may_return);
 	tcase_add_test(tests, a_follower_can_be_forgotten_as_soon_as_it_disconnects);
+	tcase_add_test(tests, a_forgotten_name_must_follow_for_the_whole_time_again);
 	tcase_add_test(tests, an_exact_name_retires_a_follower_that_looks_connected);
 	tcase_add_loop_test(tests, names_that_are_used_once_push_out_no_follower, 0, 2);
 	return unit_run(suite);

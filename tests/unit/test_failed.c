@@ -297,6 +297,23 @@ START_TEST(bug_B3_the_cache_is_not_believed)
 }
 END_TEST
 
+/* `_i` is 1 if the worker was killed during a flush, which may have failed unseen. */
+START_TEST(only_a_kill_during_a_flush_makes_recovery_replace_the_manifest)
+{
+	logkit_begin(&kit, RECORD_CRC32C, 1 << 16);
+	logkit_open(&kit);
+	logkit_append(&kit, 5, RECORD_BYTES);
+	ck_assert_int_eq(logkit_barrier(&kit), 0);
+	logkit_close(&kit);
+	kit.known = (struct partition_known){ .start = start_choose_kind(true, _i == 1, false), .durable_end = 5, .shown_end = 5 };
+	logkit_trace_begin();
+	logkit_open(&kit);
+	ck_assert_int_eq(strstr(logkit_trace(), "rename manifest;") != NULL, _i == 1);
+	logkit_close(&kit);
+	logkit_end(&kit);
+}
+END_TEST
+
 START_TEST(what_a_failed_flush_made_the_disk_forget_is_written_again)
 {
 	if (!begin_sick(formats[_i % FORMATS], 1 << 16, _i / FORMATS > 0))
@@ -867,6 +884,7 @@ main(void)
 	tcase_add_test(tests, a_short_direct_read_is_no_end);
 	tcase_add_test(tests, a_file_system_that_takes_the_flag_and_reads_its_cache);
 	tcase_add_loop_test(tests, bug_B3_the_cache_is_not_believed, 0, 2 * FORMATS);
+	tcase_add_loop_test(tests, only_a_kill_during_a_flush_makes_recovery_replace_the_manifest, 0, 2);
 	tcase_add_loop_test(tests, what_a_failed_flush_made_the_disk_forget_is_written_again, 0, 2 * FORMATS);
 	tcase_add_loop_test(tests, what_readers_see_is_what_the_disk_has, 0, 2);
 	tcase_add_loop_test(tests, bug_B3_what_was_forced_is_read_though_the_disk_tells_of_its_loss_first, 0, 4);

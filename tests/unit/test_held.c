@@ -189,7 +189,7 @@ START_TEST(a_full_disk_still_refuses_an_append_that_needs_a_block)
 }
 END_TEST
 
-enum { READERS_SEE_IT, ANY_WRITE_NEEDS_SPACE, SEGMENT_IS_FLUSHED, OBSTACLES };
+enum { READERS_SEE_IT, ANY_WRITE_NEEDS_SPACE, SEGMENT_IS_FLUSHED, SHADOW_LACKS_RECORDS, OBSTACLES };
 
 START_TEST(other_appends_are_written_at_once)
 {
@@ -198,8 +198,12 @@ START_TEST(other_appends_are_written_at_once)
 		lane.log->block_bytes = 0;
 	if (_i == SEGMENT_IS_FLUSHED)
 		start_flush();
+	if (_i == SHADOW_LACKS_RECORDS) {
+		append(2 * JOURNAL_RECORDS_MAX_BYTES / RECORD_BYTES + 1);
+		ck_assert_int_lt(logkit_file_bytes(path) % BLOCK_BYTES, BLOCK_BYTES - RECORD_BYTES);
+	}
 	append(1);
-	ck_assert_int_eq(count_written(), acknowledged + 1);
+	ck_assert_int_eq(count_written(), partition_log_end(lane.log));
 	run_all();
 }
 END_TEST

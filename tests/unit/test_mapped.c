@@ -667,6 +667,24 @@ START_TEST(a_cut_is_called_harmless_only_where_a_kill_can_cause_it)
 }
 END_TEST
 
+/* A roll or a start has cut off the zeros before its flush, so only write_mode shows that single words can be lost. */
+START_TEST(a_lost_word_is_no_damage_in_a_mapped_file_without_its_zeros)
+{
+	size_t bytes;
+	uint8_t *content = logkit_batch(RECORD_CRC32C, 0, 5, 64, &bytes);
+
+	begin(RECORD_CRC32C, 64 * KIB);
+	logkit_close(&kit);
+	memset(content + 2 * record_bytes(64) + 24, 0, 8);
+	put(content, bytes);
+	logkit_truncate(path, (int64_t)bytes);
+	logkit_open(&kit);
+	ck_assert_int_eq(partition_log_end(kit.p), 2);
+	free(content);
+	logkit_end(&kit);
+}
+END_TEST
+
 /* What a power cut makes of pages: the length is there, the rest only up to a byte. Without sums nobody can tell. */
 START_TEST(A11_a_power_cut_at_every_byte)
 {
@@ -923,6 +941,7 @@ add_tests(TCase *tests)
 	tcase_add_test_raise_signal(tests, any_other_bus_error_ends_the_process, SIGBUS);
 	tcase_add_loop_test(tests, an_append_that_fails_while_the_next_stretch_is_made, 0, FORMATS);
 	tcase_add_loop_test(tests, A11_a_write_through_the_mapping_torn_at_every_byte, 0, 4 * FORMATS);
+	tcase_add_test(tests, a_lost_word_is_no_damage_in_a_mapped_file_without_its_zeros);
 	tcase_add_loop_test(tests, a_cut_is_called_harmless_only_where_a_kill_can_cause_it, 0, sizeof(cuts) / sizeof(cuts[0]));
 	tcase_add_test(tests, A11_a_power_cut_at_every_byte);
 	tcase_add_test(tests, A11_nothing_comes_back_from_the_dead);
