@@ -1,5 +1,5 @@
 #!/bin/bash
-# The broker and a single backup refuse a disk that is not mounted. A service refuses a durable topic in memory.
+# The broker, a single backup and a restore refuse a disk that is not mounted. A service refuses a durable topic in memory.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -116,6 +116,17 @@ a_single_backup_refuses_a_missing_disk() {
 	stop_broker
 }
 
+a_restore_refuses_a_missing_disk() {
+	start_broker
+	logbroker backup copy >/dev/null
+	stop_broker
+	mkdir disk
+	list_mount disk
+	has_status 1 logbroker restore copy disk/data 2>restore.err
+	grep -qF "$PWD/disk is in /etc/fstab, but is not mounted" restore.err
+	[ ! -e disk/data ]
+}
+
 a_backup_and_a_restore_ignore_no_mount() {
 	start_broker
 	echo one | logbroker produce t/0
@@ -186,6 +197,7 @@ check an_old_copy_below_the_mount_point_is_refused
 check other_mount_points_do_not_count
 check the_file_no_mount_overrules_the_table
 check a_single_backup_refuses_a_missing_disk
+check a_restore_refuses_a_missing_disk
 check a_backup_and_a_restore_ignore_no_mount
 check a_service_refuses_a_data_dir_in_memory
 if [ "$(stat -f -c %T "$disk")" != tmpfs ]; then

@@ -11,6 +11,7 @@
 #include "client/shared/tool.h"
 #include "client/tool/backup/inventory.h"
 #include "client/tool/backup/stored.h"
+#include "common/fstab.h"
 
 #define STAGE_NAME "lock"
 #define RETIRED_NAME "restore.done"
@@ -139,8 +140,13 @@ is_stage(const struct folder *folder)
 int
 staging_open(struct staging *staging, const char *path)
 {
+	struct fstab_message message;
 	int result;
 
+	if (fstab_lacks_mount(path, &message)) {
+		tool_say("cannot restore into %s: %s", path, message.text);
+		return TOOL_INTERNAL;
+	}
 	staging_close(staging);
 	result = folder_open(&staging->data, NULL, path, O_CREAT);
 	if (result == TOOL_DONE && fstat(staging->data.fd, &staging->owner) == -1)
