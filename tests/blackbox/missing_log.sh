@@ -182,8 +182,29 @@ a_backup_keeps_a_missing_log_and_restores_it() {
 	[ "$(cd data/known && echo *)" = 'a-0 b-0' ]
 }
 
+a_log_that_returns_without_its_first_segments_reports_them() {
+	local segments last
+	topics=$'a = 1\n[log]\nsegment_bytes = 4KiB'
+	start_broker
+	seq 1000 | logbroker produce --batch-records 50 a
+	stop_broker
+	start_broker
+	segments=(data/a-0/*.log)
+	last=${segments[-1]##*/}
+	mkdir rescued
+	cp "${segments[-1]}" rescued
+	rm -r data/a-0
+	if echo refused | logbroker produce a 2>produce.err; then false; fi
+	mv -T rescued data/a-0
+	await grep -q 'a-0: is open again' broker.err
+	grep -q "error .* a-0: is open again without its offsets 0 to $((10#${last%.log} - 1))" broker.err
+	has_status 1 grep -q 'nothing is lost' broker.err
+	stop_broker
+}
+
 check a_missing_log_stays_closed_until_it_is_back stop_broker gone
 check a_missing_log_stays_closed_until_it_is_back kill_broker empty
+check a_log_that_returns_without_its_first_segments_reports_them
 check dump_fails_for_a_missing_log
 check the_printed_command_accepts_the_loss broker.err
 check the_printed_command_accepts_the_loss verify.out
