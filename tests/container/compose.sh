@@ -489,7 +489,7 @@ the_containers_restart_in_any_order() {
 
 # check_reports PATTERN: status --check prints this line.
 check_reports() {
-	engine exec logbroker-broker-1 logbroker status --check | grep -- "$1"
+	{ engine exec logbroker-broker-1 logbroker status --check || true; } | grep -- "$1"
 }
 
 # The broker also passes the image's own health check, which compose.yaml replaces.
