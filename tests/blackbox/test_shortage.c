@@ -164,10 +164,10 @@ START_TEST(a_log_that_opens_after_a_full_disk_is_listed)
 		return;
 	}
 	broker_prepare(&broker, NULL);
-	admin_run(&broker, "mkdir data; mount -t tmpfs -o size=2m,nr_inodes=2 small data");
+	admin_run(&broker, "mkdir data; mount -t tmpfs -o size=2m,nr_inodes=100 small data; cd data; touch $(seq -f ballast%g 98)");
 	broker_restart(&broker, NULL);
 	ck_assert(broker_wait_log(&broker, "cannot list the open logs", ADMIN_WAIT_MS));
-	admin_run(&broker, "mount -o remount,nr_inodes=100 data; until test -e data/known/t-0; do sleep 0.02; done");
+	admin_run(&broker, "rm data/ballast*; until test -e data/known/t-0; do sleep 0.02; done");
 	expect_cleared_and_stop();
 }
 END_TEST
