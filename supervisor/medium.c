@@ -1,9 +1,12 @@
 /* See medium.h. */
 #include "supervisor/medium.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <libgen.h>
 #include <linux/magic.h>
+#include <mntent.h>
+#include <string.h>
 #include <sys/statfs.h>
 
 #include "common/fstab.h"
@@ -32,19 +35,54 @@ is_in_memory(const char *directory)
 	return status.f_type == TMPFS_MAGIC || status.f_type == RAMFS_MAGIC;
 }
 
-/* Leaves the path of such a partition in `directory`. */
-static bool
-has_partition_in_memory(const struct settings *settings, const struct settings_topic *topic, char directory[PATH_MAX])
+/* Returns the first durable topic, or nullptr. With a `name`, the topic must have that partition's directory. */
+static const struct settings_topic *
+find_durable_topic(const struct settings *settings, const char *name)
 {
-	char name[CODEC_TOPIC_NAME_MAX + 16];
+	int32_t partition = name != nullptr ? topics_parse_directory(name) : 0;
 
-	for (int i = 0; i < topic->partition_count; i++) {
-		snprintf(name, sizeof(name), "%s-%d", topic->name, i);
-		snprintf(directory, PATH_MAX, "%s/%s", settings->data_dir, name);
-		if (settings_is_link_or_mount(settings, name) && is_in_memory(directory))
-			return true;
+	for (int32_t i = 0; i < settings->topic_count && partition >= 0; i++) {
+		const struct settings_topic *topic = &settings->topics[i];
+		char own[CODEC_TOPIC_NAME_MAX + 16];
+
+		if (topic->log.visibility != LOG_VISIBLE_DURABLE || partition >= topic->partition_count)
+			continue;
+		snprintf(own, sizeof(own), "%s-%d", topic->name, partition);
+		if (name == nullptr || strcmp(name, own) == 0)
+			return topic;
 	}
-	return false;
+	return nullptr;
+}
+
+/* Returns the durable topic if its directory `name` is in memory; that path is then in `directory`. */
+static const struct settings_topic *
+check_entry(const struct settings *settings, const char *name, char directory[PATH_MAX])
+{
+	const struct settings_topic *topic = find_durable_topic(settings, name);
+
+	if (topic == nullptr || snprintf(directory, PATH_MAX, "%s/%s", settings->data_dir, name) >= PATH_MAX)
+		return nullptr;
+	return is_in_memory(directory) ? topic : nullptr;
+}
+
+/* Checks only the links and the names of mount points, because a call for each of thousands of partitions slows the start. */
+static const struct settings_topic *
+check_partitions(const struct settings *settings, char directory[PATH_MAX])
+{
+	const struct settings_topic *topic = nullptr;
+	FILE *mounts = setmntent("/proc/self/mounts", "re");
+	DIR *dir = opendir(settings->data_dir);
+
+	for (const struct dirent *entry; topic == nullptr && dir != nullptr && (entry = readdir(dir)) != nullptr;)
+		if (entry->d_type != DT_DIR)
+			topic = check_entry(settings, entry->d_name, directory);
+	for (const struct mntent *mount; topic == nullptr && mounts != nullptr && (mount = getmntent(mounts)) != nullptr;)
+		topic = check_entry(settings, basename(mount->mnt_dir), directory);
+	if (dir != nullptr)
+		closedir(dir);
+	if (mounts != nullptr)
+		endmntent(mounts);
+	return topic;
 }
 
 /* A data_dir in memory counts for every topic, because it has the journals and the links. */
@@ -53,18 +91,13 @@ medium_check_memory(const struct settings *settings, const char *path, FILE *to)
 {
 	bool is_all_in_memory = is_in_memory(settings->data_dir);
 	char partition[PATH_MAX];
+	const struct settings_topic *topic =
+	    is_all_in_memory ? find_durable_topic(settings, nullptr) : check_partitions(settings, partition);
 
-	for (int32_t i = 0; i < settings->topic_count; i++) {
-		const struct settings_topic *topic = &settings->topics[i];
-
-		if (topic->log.visibility != LOG_VISIBLE_DURABLE)
-			continue;
-		if (is_all_in_memory || has_partition_in_memory(settings, topic, partition)) {
-			fprintf(to, "%s:%d: topic '%s' is durable, but %s is in memory (tmpfs), so a reboot deletes its records; "
-			    "a service does not start like that (use a disk, or set visibility = written)\n", path, topic->line,
-			    topic->name, is_all_in_memory ? settings->data_dir : partition);
-			return -1;
-		}
-	}
-	return 0;
+	if (topic == nullptr)
+		return 0;
+	fprintf(to, "%s:%d: topic '%s' is durable, but %s is in memory (tmpfs), so a reboot deletes its records; a service does "
+	    "not start like that (use a disk, or set visibility = written)\n", path, topic->line, topic->name,
+	    is_all_in_memory ? settings->data_dir : partition);
+	return -1;
 }

@@ -173,6 +173,14 @@ a_service_refuses_a_partition_in_memory() {
 	only_a_service_refuses data/t-1
 }
 
+a_service_refuses_a_partition_that_is_a_mount_in_memory() {
+	mkdir "$disk/mounted"
+	ln -s "$disk/mounted" data
+	configure data
+	in_memory data/t-1
+	only_a_service_refuses data/t-1
+}
+
 dev_may_run_in_memory() {
 	in_memory memory
 	TMPDIR=$PWD/memory NOTIFY_SOCKET=$PWD/notify start_exits 0 --dev --listen 127.0.0.1:0
@@ -202,6 +210,7 @@ check a_backup_and_a_restore_ignore_no_mount
 check a_service_refuses_a_data_dir_in_memory
 if [ "$(stat -f -c %T "$disk")" != tmpfs ]; then
 	check a_service_refuses_a_partition_in_memory
+	check a_service_refuses_a_partition_that_is_a_mount_in_memory
 else
 	skip '/var/tmp is in memory' a_service_refuses_a_partition_in_memory
 fi

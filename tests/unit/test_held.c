@@ -9,7 +9,6 @@
 #include "worker/requests/flush.h"
 #include "worker/requests/rolling.h"
 #include "worker/requests/step.h"
-#include "worker/storage/partition_state.h"
 #include "worker/storage/syscalls.h"
 
 enum { BLOCK_BYTES = 4096, BLOCK_RECORDS = BLOCK_BYTES / RECORD_BYTES + 1 };
@@ -30,7 +29,7 @@ open_journaled(enum log_visibility visibility)
 	lanekit_begin();
 	kit.settings.segment_bytes = MIB;
 	open_lane(visibility, 0, 0);
-	lane.log->block_bytes = BLOCK_BYTES;
+	worker.block_bytes = BLOCK_BYTES;
 	worker.data_fd = kit.data_fd;
 	logkit_segment_path(&kit, 0, path);
 	while (!lane_needs_journal(&lane) || logkit_file_bytes(path) % BLOCK_BYTES > BLOCK_BYTES / 2) {
@@ -195,7 +194,7 @@ START_TEST(other_appends_are_written_at_once)
 {
 	open_journaled(_i == READERS_SEE_IT ? LOG_VISIBLE_WRITTEN : LOG_VISIBLE_DURABLE);
 	if (_i == ANY_WRITE_NEEDS_SPACE)
-		lane.log->block_bytes = 0;
+		worker.block_bytes = 0;
 	if (_i == SEGMENT_IS_FLUSHED)
 		start_flush();
 	if (_i == SHADOW_LACKS_RECORDS) {

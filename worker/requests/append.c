@@ -70,7 +70,7 @@ begin_append(struct lane *lane)
 		append->count += r->record_count;
 		batches++;
 	}
-	append->is_held = partition_may_hold(lane->log, append->bytes);
+	append->is_held = partition_may_hold(lane->log, append->bytes, lane->worker->block_bytes);
 	if (!append->is_held && !flush_write_held(lane))
 		return false;
 	lane->append_batches = batches;

@@ -41,6 +41,9 @@ int64_t segment_whole_bytes(int fd, int64_t bytes);
 /* Truncates the segment to `bytes`. Returns 0, or -1 with errno as segment_whole_bytes does. */
 int segment_cut(int fd, int64_t bytes);
 
+/* Returns the block size if a write within a file's last block needs no space. Returns 0 otherwise, as on btrfs. */
+int64_t file_find_block_bytes(int fd);
+
 /* Returns true if the file system of `fd` has `bytes` to spare. Optional data must not use the last free space of a disk. */
 bool file_can_spare(int fd, int64_t bytes);
 
