@@ -89,6 +89,7 @@ free_worker(struct worker *worker)
 		board_unmap(&worker->boards[i]);
 	free(worker->boards);
 	free(worker->data_dir);
+	free(worker->quoted_data_dir);
 	for (int32_t i = 0; worker->handed != NULL && i < worker->topics.slot_counts[worker->number]; i++)
 		times_free(&worker->handed[i].marks);
 	free(worker->handed);
