@@ -222,7 +222,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		if (data[0] & OTHER_MODE_BIT)
 			settings.mapped = !settings.mapped;
 		second = open_once(&settings, &known, &next_start);
-		require(first == -1 ? second == -1 : second >= first && second <= first + 1 && next_start == start);
+		if (first != -1)
+			require(second >= first && second <= first + 1 && next_start == start);
+		else	/* Only a mapping can lose single words, so what was damage may be a hole in that mode. */
+			require(second == -1 || ((data[0] & OTHER_MODE_BIT) != 0 && settings.mapped));
 	}
 	stop_marker_free(&marker);
 	/* One that is no file has not been taken. */

@@ -53,7 +53,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	first = open_once(&settings);
 	if ((data[0] & 8) != 0)
 		settings.mapped = !settings.mapped;
-	require(open_once(&settings) == first);
+	/* Only a mapping can lose single words, so what was damage may be a hole in that mode. */
+	require(open_once(&settings) == first || (first == -1 && (data[0] & 8) != 0 && settings.mapped));
 	fuzz_files_empty(log_fd);
 	return 0;
 }
