@@ -549,11 +549,14 @@ fail_flush(int fd)
 	return -1;
 }
 
+/* A full disk can stop a replay at any byte, also just before the part of a record that the power cut has left. */
+static const int unwritten_bytes[] = { 2, SIZE / 2 };
+
 START_TEST(a_replay_that_stopped_inside_a_sector_leaves_no_damage)
 {
-	static const uint8_t zeros[SIZE / 2];
+	static const uint8_t zeros[SIZE];
 
-	logkit_change(segment, (END - 1) * RECORD - (int)sizeof(zeros), zeros, sizeof(zeros));
+	logkit_change(segment, (END - 1) * RECORD - SIZE / 2, zeros, (size_t)unwritten_bytes[_i]);
 	cut_power((int64_t)END * RECORD);
 	logkit_set_fault((struct logkit_fault){ .call = CALL_PWRITE, .at = 1, .error = ENOSPC });
 	logkit_open(&kit);
@@ -690,7 +693,8 @@ add_fault_tests(TCase *tests)
 	tcase_add_test(tests, a_journal_of_the_largest_size_is_read_to_its_end);
 	tcase_add_test(tests, only_the_journal_of_the_active_segment_is_needed);
 	tcase_add_test(tests, a_replay_does_not_guess_the_recovery_point_in_a_shortage);
-	tcase_add_test(tests, a_replay_that_stopped_inside_a_sector_leaves_no_damage);
+	tcase_add_loop_test(tests, a_replay_that_stopped_inside_a_sector_leaves_no_damage, 0,
+	    sizeof(unwritten_bytes) / sizeof(unwritten_bytes[0]));
 	tcase_add_test(tests, a_log_on_a_full_disk_is_not_served_if_its_flush_fails);
 	tcase_add_test(tests, a_log_on_a_full_disk_is_not_served_with_a_gap_in_its_journal);
 	tcase_add_test(tests, a_journal_that_was_cut_from_outside_is_not_reused);

@@ -174,8 +174,10 @@ check_damage(struct recovery *r, const struct ending *tail)
 
 	if (segment->format != RECORD_CRC32C || segment->bytes == tail->file_bytes || tail->as_left || tail->index.unread != 0)
 		return 0;
-	if (hole_judge(tail->read_fd, segment->bytes, tail->file_bytes, r->settings->mapped || segment->end < run_end,
-	    run_end != -1, &damaged) == -1)
+	/* The journal has the invalid record, so the cause does not matter. */
+	if (r->only_looks && segment->end < run_end)
+		return 0;
+	if (hole_judge(tail->read_fd, segment->bytes, tail->file_bytes, r->settings->mapped, run_end != -1, &damaged) == -1)
 		return refuse_disk(r, segment->base, "read");
 	if (!damaged)
 		return 0;

@@ -27,6 +27,7 @@ struct recovery {
 	char *why;			/* PARTITION_WHY_BYTES */
 
 	bool as_left;			/* its own: the active segment is just as a clean stop, or a release, has left it */
+	bool only_looks;		/* this recovery cuts nothing, and its caller takes a run's records from the journal */
 
 	/* Results. */
 	/* Opened, indexed, flushed; one reference. After a failure: NULL, or readable up to needed_end. */
