@@ -67,8 +67,29 @@ line_choose_shell(const char *line)
 	return "/bin/sh";
 }
 
+/* The patterns of a `case` follow " in" or ";;", and end with ")". Returns that end if they follow `at`, and otherwise `at`. */
+static const char *
+skip_patterns(const char *at)
+{
+	const char *first, *end;
+
+	if (strncmp(at, ";;", 2) == 0)
+		first = at + 2;
+	else if (strncmp(at, " in", 3) == 0 && strspn(at + 3, " \t\n") > 0)
+		first = at + 3;
+	else
+		return at;
+	first += strspn(first, " \t\n");
+	end = find_operator(first, "();&\n");
+	return *end == ')' && strncmp(first, "esac", 4) != 0 && strstr(end, "esac") != NULL ? end : at;
+}
+
 bool
 line_hides_failure(const char *line)
 {
-	return *find_operator(line, "|") != '\0' && strstr(line, "pipefail") == NULL;
+	const char *at = find_operator(line, "|; ");
+
+	while (*at != '\0' && *at != '|')
+		at = find_operator(skip_patterns(at) + 1, "|; ");
+	return *at == '|' && strstr(line, "pipefail") == NULL;
 }

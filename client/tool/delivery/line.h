@@ -11,7 +11,7 @@ char **line_split(const char *line);
 /* Returns "bash" if a command of the line is a `set` that names pipefail, which dash lacks. Otherwise returns "/bin/sh". */
 const char *line_choose_shell(const char *line);
 
-/* Returns true if the line has a | outside quotes and comments, and does not mention pipefail. */
+/* Returns true if the line has a | outside quotes, comments and the patterns of a `case`, and does not mention pipefail. */
 bool line_hides_failure(const char *line);
 
 #endif
