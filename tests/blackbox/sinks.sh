@@ -59,14 +59,24 @@ each_advised_replacement_of_a_pipe_works() {
 	has_status 2 job t | cat
 	all=$(quote "--exec-all 'PROGRAM'") file=$(quote '>>FILE') allow=$(quote '--allow-pipe')
 	has_status 2 job --to never t | cat
-	batch=$(quote "--exec-batch 'PROGRAM'")
+	batch=$(quote "--exec-batch 'PROGRAM';")
 	eval "has_status 10 job t ${all/PROGRAM/gzip >/dev/full}"
-	for advice in "${all/PROGRAM/cat >FILE}" "${batch/PROGRAM/cat >FILE}" "$file" "$allow | cat >FILE"; do
+	for advice in "${all/PROGRAM/cat >FILE}" "${batch/PROGRAM/cat >>FILE}" "$file" "$allow | cat >FILE"; do
 		eval "job t $advice"
 		cmp FILE sent
 		positions_are 3
 		rm pos FILE
 	done
+	stop_broker
+}
+
+the_advice_for_a_follower_keeps_the_output_of_each_batch() {
+	local advice
+	start_with 3
+	has_status 2 job --to never t | cat
+	advice=$(quote "--exec-batch 'PROGRAM' >>OUTPUT")
+	eval "job --max-bytes 10 t ${advice/PROGRAM/cat}"
+	cmp OUTPUT sent
 	stop_broker
 }
 
@@ -302,6 +312,7 @@ a_follower_needs_an_end() {
 echo "Running suite(s): sinks"
 check a_pipe_or_socket_is_refused_before_any_file_is_made
 check each_advised_replacement_of_a_pipe_works
+check the_advice_for_a_follower_keeps_the_output_of_each_batch
 check a_torn_record_is_ended_before_the_next_run_repeats_it lines '\n'
 check a_torn_record_is_ended_before_the_next_run_repeats_it nul '\0'
 check a_full_disk_leaves_no_torn_record lines
