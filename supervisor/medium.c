@@ -35,11 +35,20 @@ is_in_memory(const char *directory)
 	return status.f_type == TMPFS_MAGIC || status.f_type == RAMFS_MAGIC;
 }
 
-/* Returns the first durable topic, or nullptr. With a `name`, the topic must have that partition's directory. */
 static const struct settings_topic *
-find_durable_topic(const struct settings *settings, const char *name)
+find_durable_topic(const struct settings *settings)
 {
-	int32_t partition = name != nullptr ? topics_parse_directory(name) : 0;
+	for (int32_t i = 0; i < settings->topic_count; i++)
+		if (settings->topics[i].log.visibility == LOG_VISIBLE_DURABLE)
+			return &settings->topics[i];
+	return nullptr;
+}
+
+/* Returns the durable topic if its directory `name` is in memory; that path is then in `directory`. */
+static const struct settings_topic *
+check_entry(const struct settings *settings, const char *name, char directory[PATH_MAX])
+{
+	int32_t partition = topics_parse_directory(name);
 
 	for (int32_t i = 0; i < settings->topic_count && partition >= 0; i++) {
 		const struct settings_topic *topic = &settings->topics[i];
@@ -48,21 +57,10 @@ find_durable_topic(const struct settings *settings, const char *name)
 		if (topic->log.visibility != LOG_VISIBLE_DURABLE || partition >= topic->partition_count)
 			continue;
 		snprintf(own, sizeof(own), "%s-%d", topic->name, partition);
-		if (name == nullptr || strcmp(name, own) == 0)
-			return topic;
+		if (strcmp(name, own) == 0 && snprintf(directory, PATH_MAX, "%s/%s", settings->data_dir, name) < PATH_MAX)
+			return is_in_memory(directory) ? topic : nullptr;
 	}
 	return nullptr;
-}
-
-/* Returns the durable topic if its directory `name` is in memory; that path is then in `directory`. */
-static const struct settings_topic *
-check_entry(const struct settings *settings, const char *name, char directory[PATH_MAX])
-{
-	const struct settings_topic *topic = find_durable_topic(settings, name);
-
-	if (topic == nullptr || snprintf(directory, PATH_MAX, "%s/%s", settings->data_dir, name) >= PATH_MAX)
-		return nullptr;
-	return is_in_memory(directory) ? topic : nullptr;
 }
 
 /* Checks only the links and the names of mount points, because a call for each of thousands of partitions slows the start. */
@@ -92,7 +90,7 @@ medium_check_memory(const struct settings *settings, const char *path, FILE *to)
 	bool is_all_in_memory = is_in_memory(settings->data_dir);
 	char partition[PATH_MAX];
 	const struct settings_topic *topic =
-	    is_all_in_memory ? find_durable_topic(settings, nullptr) : check_partitions(settings, partition);
+	    is_all_in_memory ? find_durable_topic(settings) : check_partitions(settings, partition);
 
 	if (topic == nullptr)
 		return 0;
