@@ -48,7 +48,7 @@ set_up(void)
 static void
 tear_down(void)
 {
-	roster_expire_http(INT64_MAX);
+	roster_expire(INT64_MAX);
 	gone_free(&gone);
 	topics_free(&topics);
 	close(sockets[0]);

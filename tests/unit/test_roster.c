@@ -39,7 +39,7 @@ set_up(void)
 static void
 tear_down(void)
 {
-	roster_expire_http(INT64_MAX);
+	roster_expire(INT64_MAX);
 }
 
 static int
@@ -194,13 +194,13 @@ START_TEST(expired_http_rows_make_room_for_other_readers)
 	for (int i = 0; i < SMALL_ROWS / 2 - 1; i++)
 		roster_note_read(&http, i, 0, ROSTER_FINISHED, AT(0));
 	roster_close_http(&http, AT(0));
-	roster_expire_http(AT(ROSTER_CLOSED_S));
+	roster_expire(AT(ROSTER_CLOSED_S));
 	ck_assert_int_eq(count_rows(AT(ROSTER_CLOSED_S)), SMALL_ROWS / 2 - 1);
-	roster_expire_http(AT(100));
+	roster_expire(AT(100));
 	for (int i = 0; i < SMALL_ROWS - 1; i++)
 		roster_note_read(&ticket, i, 0, ROSTER_ACTIVE, AT(100));
 	/* When the address expires, its former rows must not be freed again. */
-	roster_expire_http(AT(101));
+	roster_expire(AT(101));
 	ck_assert_int_eq(count_rows(AT(101)), SMALL_ROWS - 1);
 	ck_assert(!roster_is_incomplete(AT(101)));
 }
@@ -255,7 +255,7 @@ START_TEST(a_reported_row_outlives_its_connection_by_a_minute)
 	ck_assert(count_rows(AT(ROSTER_CLOSED_S)) == 1 && last.closed && last.received == 10);
 	ck_assert_int_eq(last.idle_ns, AT(ROSTER_CLOSED_S) - AT(0));
 	ck_assert_int_eq(count_rows(AT(ROSTER_CLOSED_S + 1)), 0);
-	roster_expire_http(AT(ROSTER_CLOSED_S + 1));
+	roster_expire(AT(ROSTER_CLOSED_S + 1));
 	ck_assert_int_eq(count_rows(AT(0)), 0);
 }
 END_TEST

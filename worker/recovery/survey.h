@@ -19,7 +19,7 @@ enum survey_verdict {
 
 enum survey_sealed {
 	SURVEY_INTACT,		/* by its size; extra zeros are unused space */
-	SURVEY_RETIRED,		/* below the log start: retention has yet to unlink it */
+	SURVEY_RETIRED,		/* below the log start; its file may still exist */
 	SURVEY_MISSING,
 	SURVEY_RESIZED,
 };
