@@ -44,6 +44,24 @@ def test_asyncio_awaits_a_returned_list_in_turn() -> None:
     assert "never awaited" not in warnings, warnings
 
 
+def test_an_object_that_awaits_to_itself_is_finished_work() -> None:
+    run("""
+        class Row:
+            '''A model of Tortoise ORM behaves so, as does a client of redis.asyncio.'''
+            awaits = 0
+            def __await__(self):
+                self.awaits += 1
+                assert self.awaits == 1
+                yield from ()
+                return self
+        async def create(_):
+            return Row()
+        asyncio.run(later.consumer("job", until="now").run(create))
+        asyncio.run(later.consumer("batches", until="now").run_batches(lambda batch: asyncio.gather(*map(create, batch))))
+        assert take_rest() == take_rest("batches") == ""
+    """)
+
+
 def test_a_returned_generator_or_map_is_refused() -> None:
     warnings = run("""
         from concurrent.futures import ThreadPoolExecutor
