@@ -70,6 +70,7 @@ start_the_consumers_of_the_manual() {
 	configure topics 'orders = 6'
 	configure topics 'forced = 1'
 	systemctl restart logbroker
+	print_operation '-m venv' | sh -e
 	print_operation send_mail >/opt/mailer.py
 	print_operation User=mailer >/etc/systemd/system/mailer@.service
 	print_operation 'exec logbroker follow' >/usr/local/bin/forward-events
@@ -215,6 +216,7 @@ list_the_copy() {
 the_empty_machine_leaves_the_copy_alone() {
 	useradd --system extra
 	cp /far/rescue.tar /root
+	print_operation '-m venv' | sh -e
 	type_backup_step 'tar -xf /root/rescue.tar'
 	list_the_copy >copy
 	the_backup_ends_for_good_with 8
