@@ -695,7 +695,7 @@ the_tutorial_takes_an_order_to_another_database() {
 	PGDATABASE=store await_empty_outbox
 	[ "$(logbroker consume orders | sed "$mask")" = "$(print_example '"time":' $page | tr -d '\n' | sed "$mask")" ]
 	type_commands dbname=reports $page | grep -x ' *1001'
-	PGDATABASE=reports sql "$(print_commands 'INDEX ON orders' | sed "s/orders/events/; s/'order'/'id'/")"
+	PGDATABASE=reports sql "$(print_commands 'INDEX ON orders' | sed s/orders/events/)"
 	logbroker consume orders >repeat
 	logbroker produce -a forced orders repeat
 	PGDATABASE=reports table=events load_all

@@ -445,9 +445,10 @@ a_start_outlasts_a_rewrite_of_the_position() {
 	tables_equal_the_log
 }
 
-# send_orders ORDER...: each record also has its place in this call.
+# send_orders ID...: each record also has its place in this call. As in the tutorial, different events may have the same order.
 send_orders() {
-	printf '%s\n' "$@" | awk '{ print /[0-9]/ ? "{\"order\": " $0 ", \"copy\": " NR "}" : $0 }' | logbroker produce orders/0
+	printf '%s\n' "$@" | awk '{ print /[0-9]/ ? "{\"id\": " $0 ", \"order\": 3, \"copy\": " NR "}" : $0 }' |
+	    logbroker produce orders/0
 }
 
 the_first_record_with_an_id_is_loaded() {
@@ -462,7 +463,7 @@ the_first_record_with_an_id_is_loaded() {
 	gives '0 1 3 6 11' "SELECT string_agg(log_offset::text, ' ' ORDER BY log_offset) FROM orders"
 	gives '2 4 5 8 10' "SELECT string_agg(log_offset::text, ' ' ORDER BY log_offset) FROM orders_refused
 	    WHERE reason ~ '^repeat'"
-	gives '{"order": 1, "copy": 3}' "SELECT encode(data, 'escape') FROM orders_refused WHERE log_offset = 2"
+	gives '{"id": 1, "order": 3, "copy": 3}' "SELECT encode(data, 'escape') FROM orders_refused WHERE log_offset = 2"
 	printf 'refused %s records; see the table "orders_refused"\n' '2 of 5' '3 of 4' '2 of 3' | diff - loader.err
 }
 
