@@ -21,6 +21,7 @@ is_closed() {
 	grep -q "$1-0: stays closed: its directory has no log" broker.err
 	has_status 3 logbroker status --check >check.err 2>&1
 	has_status 1 compgen -G "data/$1-0/*"
+	has_status 1 grep -q 'Recover a deleted' broker.err
 }
 
 begins_anew() {
@@ -60,6 +61,15 @@ a_missing_log_stays_closed_until_it_is_back() {
 	start_broker
 	has_records a
 	stop_broker
+}
+
+# PATH: the worker still has the deleted segment open, and a stop would lose it.
+a_deletion_under_a_running_broker_advises_the_rescue_first() {
+	fill
+	rm -r "data/$1"
+	if echo refused | logbroker produce a 2>produce.err; then false; fi
+	await grep -q 'a-0: .*Recover a deleted partition.*Stop the broker' broker.err
+	kill_broker
 }
 
 # The broker leaves an empty directory in the place of a missing one.
@@ -205,6 +215,8 @@ a_log_that_returns_without_its_first_segments_reports_them() {
 check a_missing_log_stays_closed_until_it_is_back stop_broker gone
 check a_missing_log_stays_closed_until_it_is_back kill_broker empty
 check a_log_that_returns_without_its_first_segments_reports_them
+check a_deletion_under_a_running_broker_advises_the_rescue_first a-0
+check a_deletion_under_a_running_broker_advises_the_rescue_first a-0/00000000000000000000.log
 check dump_fails_for_a_missing_log
 check the_printed_command_accepts_the_loss broker.err
 check the_printed_command_accepts_the_loss verify.out

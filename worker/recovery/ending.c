@@ -28,8 +28,8 @@ check_survey(struct recovery *r)
 		    TOPICS_KNOWN_NAME "/ to begin a new log",
 		    found, record_format_name(r->settings->record_format), found);
 	if (survey->verdict == SURVEY_ACTIVE_MISSING)
-		return refuse_log(r, "%s/%020" PRId64 ".log is missing, the log's active segment. " RESTORE_OR_REPAIR, r->name,
-		    survey->manifest.active_base);
+		return refuse_log(r, "%s/%020" PRId64 ".log is missing, the log's active segment. %s" RESTORE_OR_REPAIR, r->name,
+		    survey->manifest.active_base, refuse_advise_rescue(r));
 	if (survey->verdict == SURVEY_BEYOND_END)
 		return refuse_log(r, "%s/%020" PRId64 ".log begins beyond the log end, and the manifest does not list it. Nothing "
 		    "was changed. Move the file away, or restore the segments before it; then restart the broker", r->name,
