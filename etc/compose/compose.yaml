@@ -40,7 +40,7 @@ services:
     profiles: [restore]
 
   # Compose stops the consumers, then the broker, then the backup. So the last round has all positions and all records.
-  # That needs images of 1.13.0 or later, so run "docker compose build" before you use this file.
+  # This file needs the images of its own release, so run "docker compose build" before you use it.
   backup:
     <<: *with-keys
     command: [sh, /steps.sh, backup]

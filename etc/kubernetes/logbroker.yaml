@@ -81,7 +81,7 @@ spec:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
-        # This sidecar stops after the broker, so its last round has every acknowledged record. It needs 1.13.0 or later.
+        # This sidecar stops after the broker, so its last round has every acknowledged record.
         # A container that exits or fails a probe makes the pod unready. So this one has no probe, and repeats a failed start.
         - name: backup
           restartPolicy: Always
