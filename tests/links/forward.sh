@@ -135,7 +135,7 @@ case_forward() {
 	suffer true
 	suffer kill_in_recipe '^logbroker follow'
 	suffer kill_in_recipe '^logbroker.* produce'
-	suffer kill_in_recipe '^(/bin/)?sh -c'
+	suffer kill_in_recipe '^sh -ec'
 	suffer kill_all_in_outage
 	suffer cut_link_for 35
 	suffer forget_connections

@@ -18,5 +18,5 @@ machine=$(gcc -print-multiarch)
 cd rsyslog-*/
 CONFIG_SHELL=/bin/sh ./configure -q --disable-{uuid,libgcrypt,fmhttp,libsystemd,dependency-tracking} CFLAGS=-O0 \
     {LIBESTR,LIBFASTJSON}_{CFLAGS,LIBS}=-g
-gcc -shared -fPIC -w -DHAVE_CONFIG_H -I. -Iruntime -Igrammar -I"$usr/include"{,/libfastjson,"/$machine"} \
+gcc -std=gnu17 -shared -fPIC -fpermissive -w -DHAVE_CONFIG_H -I. -Iruntime -Igrammar -I"$usr/include"{,/libfastjson,"/$machine"} \
     -o "$usr/lib/$machine/rsyslog/omhttp.so" contrib/omhttp/omhttp.c -l:libcurl.so.4 -lz
