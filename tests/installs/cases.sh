@@ -42,9 +42,9 @@ as_user() {
 	setpriv --reuid nobody --regid nogroup --clear-groups env GOCACHE="$tools/user-cache" "$@"
 }
 
-# print_block LANGUAGE MARK: the README's block of code that has this mark.
+# print_block LANGUAGE MARK: the README's first block of code that has this mark.
 print_block() {
-	sed -n "/^\`\`\`$2\$/,/^\`\`\`\$/{/^\`\`\`/!p}" "$shared/$1/README.md" | grep .
+	sed -n "/^\`\`\`$2\$/,\${/^\`\`\`\$/q; /^\`\`\`/!p}" "$shared/$1/README.md" | grep .
 }
 
 # print_commands LANGUAGE: the README's indented commands.
