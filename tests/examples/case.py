@@ -222,7 +222,8 @@ class Case:
     def count_requests(self) -> int:
         """Counts the requests through the relay, plus the refused connections."""
         names, values = (line.split() for line in Path("/proc/net/snmp").read_text().splitlines() if line.startswith("Tcp:"))
-        return self.relay.requests + int(values[names.index("AttemptFails")])
+        useful = self.stdout().count(b"\n") if self.row.forks_for_records else 0
+        return self.relay.requests + int(values[names.index("AttemptFails")]) - useful
 
     def await_work(self, is_done: Callable[[], object], progress: Callable[[], object]) -> None:
         """Waits until the work is done, the example has ended, or `progress` stays the same for too long."""
