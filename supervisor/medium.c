@@ -32,7 +32,7 @@ is_in_memory(const char *directory)
 	snprintf(copy, sizeof(copy), "%s", directory);
 	if (statfs(directory, &status) == -1 && (errno != ENOENT || statfs(dirname(copy), &status) == -1))
 		return false;
-	return status.f_type == TMPFS_MAGIC || status.f_type == RAMFS_MAGIC;
+	return status.f_type == TMPFS_MAGIC || (uint32_t)status.f_type == RAMFS_MAGIC;
 }
 
 static const struct settings_topic *
