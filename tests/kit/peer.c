@@ -23,6 +23,7 @@ listen_at(struct peer *peer, const struct sockaddr *address, socklen_t length)
 	peer->listener = socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	ck_assert_int_ge(peer->listener, 0);
 	setsockopt(peer->listener, SOL_SOCKET, SO_RCVBUF, &buffer_bytes, sizeof(buffer_bytes));
+	setsockopt(peer->listener, SOL_SOCKET, SO_REUSEADDR, &(int){ 1 }, sizeof(int));
 	ck_assert_int_eq(bind(peer->listener, address, length), 0);
 	ck_assert_int_eq(listen(peer->listener, 16), 0);
 }
@@ -31,18 +32,24 @@ void
 peer_listen_at(struct peer *peer, int last_byte, int port)
 {
 	struct sockaddr_in in = { .sin_family = AF_INET, .sin_port = htons((uint16_t)port) };
-	socklen_t length = sizeof(in);
 
 	in.sin_addr.s_addr = htonl((INADDR_LOOPBACK & ~0xffu) | (uint32_t)last_byte);
-	listen_at(peer, (struct sockaddr *)&in, length);
-	ck_assert_int_eq(getsockname(peer->listener, (struct sockaddr *)&in, &length), 0);
-	snprintf(peer->address, sizeof(peer->address), "127.0.0.%d:%d", last_byte, ntohs(in.sin_port));
+	listen_at(peer, (struct sockaddr *)&in, sizeof(in));
+	snprintf(peer->address, sizeof(peer->address), "127.0.0.%d:%d", last_byte, port);
 }
 
+/* A port that is free at 127.0.0.1 can be in use at 127.0.0.2. So a socket that never listens takes one that is free everywhere. */
 void
 peer_listen(struct peer *peer)
 {
-	peer_listen_at(peer, 1, 0);
+	struct sockaddr_in any = { .sin_family = AF_INET };
+	int holder = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	ck_assert_int_eq(bind(holder, (struct sockaddr *)&any, sizeof(any)), 0);
+	ck_assert_int_eq(getsockname(holder, (struct sockaddr *)&any, &(socklen_t){ sizeof(any) }), 0);
+	setsockopt(holder, SOL_SOCKET, SO_REUSEADDR, &(int){ 1 }, sizeof(int));
+	peer_listen_at(peer, 1, ntohs(any.sin_port));
+	close(holder);
 }
 
 int

@@ -29,9 +29,9 @@ struct peer_request {
 	size_t bytes;		/* of the frame */
 };
 
-/* 127.0.0.1, a free port. */
+/* 127.0.0.1, with a port that is also free at the other addresses. */
 void peer_listen(struct peer *peer);
-/* 127.0.0.last_byte, that port (0: a free one). */
+/* 127.0.0.last_byte, with the port of another peer. */
 void peer_listen_at(struct peer *peer, int last_byte, int port);
 int peer_port(const struct peer *peer);
 void peer_listen_unix(struct peer *peer, const char *path);

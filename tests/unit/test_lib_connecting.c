@@ -355,14 +355,12 @@ END_TEST
 
 START_TEST(a_connection_to_itself_is_none)
 {
-	char address[64];
-	int port = peer_port(&peer);
+	struct peer gone;
 
-	peer_stop(&peer);
-	peer_listen(&peer);
-	snprintf(address, sizeof(address), "127.0.0.1:%d", port);
+	peer_listen(&gone);
+	peer_stop(&gone);
 	connects_to_itself = true;
-	open_at(address, 30000);
+	open_at(gone.address, 30000);
 	expect_word(expect_failure()->text, "Connection refused");
 	lb_connection_free(connection);
 }
