@@ -283,6 +283,24 @@ a_gap_starts_no_command_and_gets_no_advice_to_seek() {
 	stop_broker
 }
 
+# The run ends with the gap, so its last batch has no records.
+a_skipped_gap_is_saved_only_after_the_command() {
+	local run=(job --on-gap earliest --to 20 t/0 --exec-all)
+	topics=$'t = 1\n[log]\nsegment_bytes = 1KiB\nskippable_gaps = yes'
+	start_broker
+	seq -f %092g 25 | tee sent | logbroker produce --batch-records 5 t
+	stop_broker
+	rm "data/t-0/$(printf %020d 10).log"
+	has_status 6 logbroker repair --apply data >repair.err 2>&1
+	start_broker
+	has_status 10 "${run[@]}" false
+	positions_are 0
+	"${run[@]}" cat >out
+	head -n 10 sent | cmp - out
+	positions_are 20
+	stop_broker
+}
+
 the_advice_at_a_damaged_record_skips_only_that_record() {
 	topics=$'t = 1\n[log]\nsegment_bytes = 1KiB'
 	start_broker
@@ -334,6 +352,7 @@ check a_failed_first_run_keeps_its_start_and_nothing_more
 check a_signal_starts_no_command
 check a_full_disk_starts_no_command
 check a_gap_starts_no_command_and_gets_no_advice_to_seek
+check a_skipped_gap_is_saved_only_after_the_command
 check the_advice_at_a_damaged_record_skips_only_that_record
 check a_follower_needs_an_end
 finish
