@@ -63,6 +63,19 @@ a_missing_log_stays_closed_until_it_is_back() {
 	stop_broker
 }
 
+# A start rewrites the list, so only the second one shows a dropped entry. The topic's name ends like a partition's.
+a_missing_log_stays_closed_at_the_second_start() {
+	topics='a-1 = 1'
+	start_broker
+	stop_broker
+	rm -r data/a-1-0
+	for _ in 1 2; do
+		start_broker
+		is_closed a-1
+		stop_broker
+	done
+}
+
 # PATH: the worker still has the deleted segment open, and a stop would lose it.
 a_deletion_under_a_running_broker_advises_the_rescue_first() {
 	fill
@@ -214,6 +227,7 @@ a_log_that_returns_without_its_first_segments_reports_them() {
 
 check a_missing_log_stays_closed_until_it_is_back stop_broker gone
 check a_missing_log_stays_closed_until_it_is_back kill_broker empty
+check a_missing_log_stays_closed_at_the_second_start
 check a_log_that_returns_without_its_first_segments_reports_them
 check a_deletion_under_a_running_broker_advises_the_rescue_first a-0
 check a_deletion_under_a_running_broker_advises_the_rescue_first a-0/00000000000000000000.log
