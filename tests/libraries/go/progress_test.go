@@ -124,6 +124,20 @@ func TestAReaderFailsAfterALossThatTheProgramHasSeen(t *testing.T) {
 	})
 }
 
+func TestTheLossOfAnEarlierRecordDoesNotHideTheReadersOwn(t *testing.T) {
+	earlier, own := produce(t, refuse(503), quiet), produce(t, refuse(503), quiet)
+	succeed(t, earlier.Send(patient(t), record))
+	directory := t.TempDir()
+	run := readerKinds["Run"](serve(t, newSource(1).serve), directory, untilNow)
+	expect(t, run(patient(t), func(r logbroker.Record) error {
+		succeed(t, forward(own)(r))
+		expect(t, own.Close(ended()), logbroker.ErrOutcomeUnknown)
+		expect(t, earlier.Close(ended()), logbroker.ErrOutcomeUnknown)
+		return nil
+	}), logbroker.ErrOutcomeUnknown)
+	same(t, "the save", saved(directory), 0)
+}
+
 func TestTheWaitLeavesTheReportOfADroppedRecordToTheProgram(t *testing.T) {
 	producer := produce(t, refuse(413), quiet)
 	run := readerKinds["Run"](serve(t, newSource(1).serve), t.TempDir(), untilNow)
