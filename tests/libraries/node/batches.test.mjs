@@ -130,6 +130,8 @@ for (const [reader, read] of Object.entries(readers)) {
 	test(`a ${reader} saves no batch whose loop has ended early after stop`, async (t) => {
 		const isLast = ({ offset }) => offset === 2, loops = [
 			(batch) => batch[Symbol.iterator]().next(),
+			(batch) => batch.entries().next(),
+			(batch) => batch.keys().next(),
 			(batch) => batch.some(isLast),
 			(batch) => batch.every((record) => !isLast(record)),
 			(batch) => batch.find(isLast),
