@@ -67,8 +67,12 @@ def test_a_returned_generator_or_map_is_refused() -> None:
         from concurrent.futures import ThreadPoolExecutor
         from itertools import starmap
         from multiprocessing.pool import ThreadPool
+        def generate(work, items):
+            yield work(items)
+        async def generate_async(work, items):
+            yield work(items)
         with ThreadPoolExecutor() as pool, ThreadPool(1) as other:
-            for make in map, filter, starmap, pool.map, other.imap, lambda work, items: (work(item) for item in items):
+            for make in map, filter, starmap, pool.map, other.imap, generate, generate_async:
                 for method in "run", "run_batches":
                     run, run_async = (getattr(source.consumer("job", until="now"), method) for source in (topic, later))
                     assert "put list() around it" in str(fail(TypeError, run, lambda items: make(str, items)))
