@@ -73,6 +73,17 @@ for (const [call, read] of Object.entries(readers)) {
 		}
 	});
 
+	test(`${call} still fails if an earlier record is lost after its own`, async (t) => {
+		const directory = makeDirectory(t), topic = new Topic(await serveLog(t, 1), quiet), url = await serveSilence(t);
+		const earlier = makeProducer(t, url), own = makeProducer(t, url);
+		await earlier.send("old");
+		await assert.rejects(read(topic, directory, { until }, async () => {
+			await own.send("new");
+			for (const producer of [own, earlier]) await assert.rejects(producer.close({ timeout: 0 }));
+		}), { name: "OutcomeUnknown", message: /^the position is not saved/ });
+		assert.equal(isSaved(directory), false);
+	});
+
 	test(`${call} ignores detached producers, and those that took their records earlier`, async (t) => {
 		const directory = makeDirectory(t), topic = new Topic(await serveLog(t, 1), quiet), url = await serveSilence(t);
 		const earlier = [1, 2].map(() => makeProducer(t, url));
