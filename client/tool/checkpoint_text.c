@@ -104,24 +104,33 @@ take_position(struct checkpoint *checkpoint, const struct line *line)
 }
 
 static int
-take_topic(struct checkpoint *checkpoint, const struct line *line, const char *wanted)
+take_topic(struct checkpoint *checkpoint, const struct line *line)
 {
 	const char *name = line->text + strlen("topic ");
 
 	if (strncmp(line->text, "topic ", strlen("topic ")) != 0 || !lb_topic_name_valid(name))
 		return say_wrong(checkpoint, line, "expected 'topic NAME'");
-	if (wanted != NULL && strcmp(wanted, name) != 0) {
+	memcpy(checkpoint->topic, name, strlen(name) + 1);
+	return TOOL_DONE;
+}
+
+/* A checkpoint without positions fits any topic, because a first run with a mistyped topic leaves one. */
+static int
+match_topic(struct checkpoint *checkpoint, const char *wanted)
+{
+	if (strcmp(checkpoint->topic, wanted) != 0 && !checkpoint_is_empty(checkpoint)) {
 		tool_say("%s is a checkpoint of the topic %s, not of %s; if that topic was renamed, see \"Rename a topic\" in "
-		    "logbroker-operations(7); otherwise give each topic its own checkpoint", checkpoint->path, name, wanted);
+		    "logbroker-operations(7); otherwise give each topic its own checkpoint", checkpoint->path, checkpoint->topic,
+		    wanted);
 		return TOOL_USAGE;
 	}
-	memcpy(checkpoint->topic, name, strlen(name) + 1);
+	snprintf(checkpoint->topic, sizeof(checkpoint->topic), "%s", wanted);
 	return TOOL_DONE;
 }
 
 /* One line without its newline. */
 static int
-take_line(struct checkpoint *checkpoint, const struct line *line, const char *topic, bool *ended)
+take_line(struct checkpoint *checkpoint, const struct line *line, bool *ended)
 {
 	if (*ended)
 		return say_wrong(checkpoint, line, "unexpected text after 'end'");
@@ -129,7 +138,7 @@ take_line(struct checkpoint *checkpoint, const struct line *line, const char *to
 		return strcmp(line->text, first_line) == 0 ? TOOL_DONE :
 		    say_wrong(checkpoint, line, "not 'logbroker checkpoint 1'");
 	if (line->filled == 2)
-		return take_topic(checkpoint, line, topic);
+		return take_topic(checkpoint, line);
 	*ended = strcmp(line->text, "end") == 0;
 	if (*ended)
 		return TOOL_DONE;
@@ -218,7 +227,7 @@ take_http_position(struct checkpoint *checkpoint, FILE *file, struct line *line)
 }
 
 static int
-take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
+take_lines(struct checkpoint *checkpoint, FILE *file)
 {
 	struct line line = { 0 };
 	bool ended = false;
@@ -241,7 +250,7 @@ take_lines(struct checkpoint *checkpoint, FILE *file, const char *topic)
 		if (line.text[0] == '\0')
 			continue;
 		line.filled++;
-		result = take_line(checkpoint, &line, topic, &ended);
+		result = take_line(checkpoint, &line, &ended);
 	}
 	if (ferror(file))
 		return checkpoint_text_say_unreadable(checkpoint);
@@ -273,9 +282,9 @@ checkpoint_text_read(struct checkpoint *checkpoint, int fd, const char *topic)
 			close(copy);
 		return TOOL_INTERNAL;
 	}
-	result = take_lines(checkpoint, file, topic);
+	result = take_lines(checkpoint, file);
 	fclose(file);
-	return result;
+	return result == TOOL_DONE && topic != NULL ? match_topic(checkpoint, topic) : result;
 }
 
 bool

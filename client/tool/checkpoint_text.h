@@ -13,7 +13,7 @@
 /* Names the file with this ending. Returns false, with errno, if the name is too long. */
 bool checkpoint_text_name_beside(char name[PATH_MAX], const struct checkpoint *checkpoint, const char *ending);
 
-/* Reads the positions from `fd`, which stays the caller's. Refuses another topic, unless `topic` is NULL. */
+/* Reads the positions from `fd`, which stays the caller's. Refuses those of another topic, unless `topic` is NULL. */
 int checkpoint_text_read(struct checkpoint *checkpoint, int fd, const char *topic);
 /* These read FILE.partitions and FILE.fingerprints, if they exist. */
 int checkpoint_text_read_selection(struct checkpoint *checkpoint);

@@ -318,6 +318,15 @@ the_advice_at_a_damaged_record_skips_only_that_record() {
 	stop_broker
 }
 
+a_mistyped_topic_does_not_spoil_a_new_checkpoint() {
+	start_with 3
+	has_status 3 job --exec-all cat tt
+	job --exec-all cat t | cmp - sent
+	has_status 2 job --exec-all cat tt
+	said 'pos is a checkpoint of the topic t, not of tt'
+	stop_broker
+}
+
 a_follower_needs_an_end() {
 	start_with 3
 	has_status 2 logbroker follow --checkpoint pos --exec-all cat t 2>job.err
@@ -354,5 +363,6 @@ check a_full_disk_starts_no_command
 check a_gap_starts_no_command_and_gets_no_advice_to_seek
 check a_skipped_gap_is_saved_only_after_the_command
 check the_advice_at_a_damaged_record_skips_only_that_record
+check a_mistyped_topic_does_not_spoil_a_new_checkpoint
 check a_follower_needs_an_end
 finish

@@ -115,7 +115,7 @@ static const struct {
 	{ "\n", 1, "the file is empty" },
 	{ "logbroker checkpoint 2\n", 23, ":1: not" },
 	{ "\177ELF\2\1\1\0\0\0\0\n", 12, ":1: the line is incomplete, too long or not text" },
-	{ "logbroker checkpoint 1\ntopic u\nend\n", 35,
+	{ "logbroker checkpoint 1\ntopic u\npartition 0 0\nend\n", 49,
 	    "is a checkpoint of the topic u, not of t; if that topic was renamed, see \"Rename a topic\"" },
 	{ "logbroker checkpoint 1\ntopic a/b\nend\n", 37, ":2: expected 'topic NAME'" },
 	{ "logbroker checkpoint 1\nend\n", 27, ":2: expected 'topic NAME'" },
