@@ -195,10 +195,9 @@ has_piece() {
 }
 
 await_piece() {
-	[ -e silent ] || mkfifo silent
 	until has_piece "$1"; do
 		kill -0 "$writer"
-		read -rt 0.005 <>silent || :	# cheaper than sleep
+		sleep 0.005
 	done
 }
 

@@ -4,7 +4,6 @@
 build=${LOGBROKER_BUILD:-$PWD}
 scratch=$(realpath "$(mktemp -d)")
 trap 'rm -rf "$scratch"' EXIT
-mkfifo "$scratch/silent"	# A read that times out is a pause without a process.
 checks=0
 failures=0
 export LC_ALL=C LOGBROKER_CONTROL=control.sock
@@ -43,7 +42,7 @@ await() {
 	local deadline=$((SECONDS + 120)) polls=0
 	until "$@"; do
 		[ $SECONDS -lt $deadline ] || return 1
-		read -rt "0.0$((++polls < 5 ? 1 : 5))" _ <>"$scratch/silent" || :
+		sleep "0.0$((++polls < 5 ? 1 : 5))"	# With a short `read -t`, bash 5.2 can block random signals.
 	done
 }
 
