@@ -74,7 +74,7 @@ try_unstable() {
 	enter test -x $coreutils/tail
 	enter sh -c 'useradd --user-group user && chown -R user: /home/user && chmod 750 /home/user'
 	# Tests set LD_PRELOAD themselves.
-	enter cc -D_GNU_SOURCE -shared -fPIC -o /usr/local/lib/no_uid_map.so -x c - <"$here/no_uid_map.c"
+	cc -D_GNU_SOURCE -shared -fPIC -o "$root/usr/local/lib/no_uid_map.so" "$here/no_uid_map.c"
 	echo /usr/local/lib/no_uid_map.so >"$root/etc/ld.so.preload"
 	run_both_commands setpriv --reuid user --regid user --clear-groups \
 	    env HOME=/home/user PATH=$coreutils:/usr/bin CPPFLAGS=-D_FORTIFY_SOURCE=3
