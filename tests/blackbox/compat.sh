@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs the programs of 1.13.0 and of the newest release with this build's broker and library, and goes back to both.
+# Runs the programs of each release since 1.13.0 with this build's broker and library, and goes back to each.
 # Needs the git history, from which it builds them once, in ${XDG_CACHE_HOME:-~/.cache}/logbroker/releases.
 #
 # shellcheck disable=SC2317 # check calls the functions
@@ -10,8 +10,7 @@ set -u
 . "$(dirname "$0")/../kit/skip.sh"
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
-promised=$(awk '$1 == "1.13.0" { print $2 }' "$top/tests/releases")
-newest=$(awk '/^[^#]/ { commit = $2 } END { print commit }' "$top/tests/releases")
+read -r oldest later < <(awk '$1 == "1.13.0", 0 { print $2 }' "$top/tests/releases" | xargs)
 
 # The checks read the release's sources and run its programs, both in $release. All checkouts share it, so no check may write there.
 build_release() (
@@ -592,10 +591,12 @@ check log_lines_with_binary_bytes_are_stored
 check an_ndjson_line_with_two_arrays_stays_a_record
 check the_socket_for_records_is_no_control_socket
 check a_comment_in_the_ini_does_not_fail_a_backup "$build"
-for commit in "$promised" "$newest"; do
+for commit in $oldest $later; do
 	check_release "$commit" check_programs
 	check_release "$commit" check_upgrade_and_way_back
 done
-check_release "$newest" check_programs_of_the_manual
-check_release "$promised" check_older_journal_format
+for commit in $later; do
+	check_release "$commit" check_programs_of_the_manual
+done
+check_release "$oldest" check_older_journal_format
 finish

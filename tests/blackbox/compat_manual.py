@@ -27,7 +27,8 @@ IMPORT = {"python": "import logbroker", "go": '/logbroker"', "node": 'from "logb
 def install_library() -> None:
     if LANGUAGE == "go":
         shutil.copytree(LIBRARY, "internal/logbroker", ignore=shutil.ignore_patterns("go.mod"))
-        Path("go.mod").write_text("module example.com/shop\n\ngo 1.19\n")  # A module of that time keeps its line.
+        module = Path(RELEASE, "client/go/go.mod").read_text()  # A module of that time keeps its "go" line.
+        Path("go.mod").write_text(module.replace("module logbroker", "module example.com/shop"))
     elif LANGUAGE == "node":
         shutil.copytree(LIBRARY, "node_modules/logbroker")
     else:
