@@ -84,6 +84,15 @@ reports_that_meet_have_each_record_once() {
 	stop_broker
 }
 
+offsets_name_the_time_of_their_since() {
+	start_with_gateway
+	curl -fsS --noproxy '*' -D head "$url/offsets?since=2026-01-31T15:05:00.05%2B01:00" >body
+	grep -qx $'Logbroker-Since: @1769868300.050\r' head
+	curl -fsS --noproxy '*' -D head "$url/offsets?until=now" >body
+	has_status 1 grep -q Logbroker-Since head
+	stop_broker
+}
+
 # set_flushes hold | work
 set_flushes() {
 	printf %s "$1" >flushes.next
@@ -249,4 +258,5 @@ check a_report_waits_for_the_flush_of_its_last_record
 check periods_stay_exact_after_a_restart
 ! command -v curl >/dev/null || check a_second_report_on_one_connection_waits_too
 ! command -v curl >/dev/null || check the_gateway_waits_for_a_second_that_is_about_to_begin
+! command -v curl >/dev/null || check offsets_name_the_time_of_their_since
 finish
