@@ -1,12 +1,17 @@
 /* Creates and removes the files of --dev; see dev.h. */
 #include "supervisor/dev.h"
 
+#include <sys/stat.h>
+
 #include <errno.h>
 #include <ftw.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+#include <event2/event.h>
 
 #include "common/config/address.h"
 #include "common/config/values.h"
@@ -92,6 +97,15 @@ check_pair(const char *option, const char *text, const char *other)
 	    refuse_argument(option, text, "the address is given twice; --listen, --http and --gateway each need a port") : 0;
 }
 
+/* The pipes of Node.js are sockets. */
+static bool
+is_input_a_pipe(void)
+{
+	struct stat status;
+
+	return fstat(STDIN_FILENO, &status) == 0 && (S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode));
+}
+
 static int
 check_arguments(const struct options *options, bool with_gateway)
 {
@@ -108,6 +122,10 @@ check_arguments(const struct options *options, bool with_gateway)
 		return -1;
 	if (options->gateway != NULL && !with_gateway)
 		return refuse_argument("--gateway", options->gateway, "loggateway is missing; install it, or leave out the option");
+	if (options->attached && !is_input_a_pipe()) {
+		fputs("logsupervisor: --attached needs a pipe as standard input\n", stderr);
+		return -1;
+	}
 	return 0;
 }
 
@@ -181,10 +199,27 @@ dev_begin(struct dev *dev, struct options *options, bool with_gateway)
 	/* A socket from systemd could listen beyond loopback. */
 	unsetenv("LISTEN_PID");
 	options->config = "broker.ini";
+	dev->is_attached = options->attached;
 	if (make_directory(dev, parent) == 0 && write_config(dev, options, with_gateway) == 0)
 		return 0;
 	log_error("cannot create temporary files in %s: %s; set TMPDIR to a writable directory", parent, strerror(errno));
 	return EXIT_FAILURE;
+}
+
+static void
+on_input(evutil_socket_t descriptor, short, void *base)
+{
+	char ignored[BUFSIZ];
+
+	if (read(descriptor, ignored, sizeof(ignored)) <= 0 ||
+	    event_base_once(base, descriptor, EV_READ, on_input, base, nullptr) != 0)
+		raise(SIGTERM);
+}
+
+int
+dev_watch_input(const struct dev *dev, struct event_base *base)
+{
+	return dev->is_attached ? event_base_once(base, STDIN_FILENO, EV_READ, on_input, base, nullptr) : 0;
 }
 
 static int

@@ -6,8 +6,11 @@
 
 #include "supervisor/options.h"
 
+struct event_base;
+
 struct dev {
 	char directory[PATH_MAX];	/* absolute; empty without --dev */
+	bool is_attached;
 };
 
 /*
@@ -15,6 +18,9 @@ struct dev {
  * status after an error message. Call dev_end in both cases.
  */
 int dev_begin(struct dev *dev, struct options *options, bool with_gateway);
+
+/* With --attached, sends this process SIGTERM when standard input ends. Returns 0 or -1. */
+int dev_watch_input(const struct dev *dev, struct event_base *base);
 
 /* Removes the directory, if there is one. Returns 0, or -1 after an error message. */
 int dev_end(const struct dev *dev);

@@ -9,7 +9,7 @@
 
 static const char usage[] =
     "usage: logsupervisor [-tTv] -f broker.ini\n"
-    "       logsupervisor [-v] --dev [--json] [--listen ADDR] [--http ADDR] [--gateway ADDR] [TOPIC[=N]...]\n"
+    "       logsupervisor [-v] --dev [--attached] [--json] [--listen ADDR] [--http ADDR] [--gateway ADDR] [TOPIC[=N]...]\n"
     "       logsupervisor -h | --version\n";
 
 static const char help[] =
@@ -18,6 +18,7 @@ static const char help[] =
     "\n"
     "  -f FILE         the configuration, see broker.ini(5)\n"
     "  --dev           run a temporary broker on loopback; each TOPIC has N partitions [events=1]\n"
+    "  --attached      with --dev: stop when the pipe at standard input ends\n"
     "  --json          with --dev: the topics hold JSON, so HTTP takes and returns arrays\n"
     "  --listen ADDR   with --dev: HOST:PORT for clients [a free port of 127.0.0.1]\n"
     "  --http ADDR     the same for the live page, health and metrics\n"
@@ -44,8 +45,9 @@ complain(const char *what)
 int
 options_parse(struct options *options, int argc, char **argv)
 {
-	enum { OPTION_VERSION = 256, OPTION_DEV, OPTION_JSON, OPTION_LISTEN, OPTION_HTTP, OPTION_GATEWAY };
+	enum { OPTION_VERSION = 256, OPTION_DEV, OPTION_ATTACHED, OPTION_JSON, OPTION_LISTEN, OPTION_HTTP, OPTION_GATEWAY };
 	static const struct option names[] = {
+		{ "attached", no_argument, NULL, OPTION_ATTACHED },
 		{ "dev", no_argument, NULL, OPTION_DEV },
 		{ "gateway", required_argument, NULL, OPTION_GATEWAY },
 		{ "help", no_argument, NULL, 'h' },
@@ -74,6 +76,9 @@ options_parse(struct options *options, int argc, char **argv)
 			break;
 		case OPTION_DEV:
 			options->dev = true;
+			break;
+		case OPTION_ATTACHED:
+			options->attached = true;
 			break;
 		case OPTION_JSON:
 			options->json = true;
@@ -109,6 +114,8 @@ options_parse(struct options *options, int argc, char **argv)
 		return complain("--listen, --http and --gateway need --dev; with -f, set the addresses in broker.ini");
 	if (options->json)
 		return complain("--json needs --dev; with -f, set content_type in broker.ini");
+	if (options->attached)
+		return complain("--attached needs --dev");
 	if (optind < argc)
 		return complain("unexpected argument; name the configuration with -f FILE");
 	if (options->config == NULL)

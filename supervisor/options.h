@@ -17,6 +17,7 @@ struct options {
 	bool verbose;		/* -v */
 	bool dev;		/* --dev */
 	bool json;		/* --json */
+	bool attached;		/* --attached */
 	const char *listen, *http, *gateway;	/* its addresses, unchecked; NULL if not given */
 	char *const *topics;	/* its TOPIC[=N] arguments, unchecked; ends with NULL */
 };

@@ -92,6 +92,21 @@ json_applies_to_every_topic() {
 	stop_broker
 }
 
+an_attached_broker_ends_with_its_input() {
+	mkdir tmp
+	mkfifo input
+	TMPDIR=tmp logsupervisor --dev --attached <input >a.out 2>a.err &
+	broker=$!
+	exec 3>input
+	echo 'a line does not stop it' >&3
+	await grep -qs '^Ctrl-C' a.out
+	paste_commands a
+	exec 3>&-
+	wait "$broker"
+	is_empty tmp
+	is_refused 64 'needs a pipe' --attached </dev/null
+}
+
 # its_topics_wait_for_no_flush [OPTION]
 its_topics_wait_for_no_flush() {
 	start_dev a "$@"
@@ -270,6 +285,7 @@ check commands_work_and_a_signal_removes_the_data INT 'with spaces ;#$x"'
 check commands_work_and_a_signal_removes_the_data HUP "$(printf %0150d 0)" "$(printf %0249d 0)"
 check commands_work_and_a_signal_removes_the_data TERM $'two\n  lines' -- -x=2
 check two_run_at_once_on_loopback_with_their_own_topics
+check an_attached_broker_ends_with_its_input
 check the_page_and_the_exported_variables_work
 if [ -x "$build/loggateway" ]; then
 	check the_curl_commands_work
