@@ -35,6 +35,7 @@ class Refused(Error):
     """The call has stored nothing, and would fail again. `status` is the HTTP status."""
 
     _partition = ""  # The gateway names the partition whose place it refuses.
+    _spares_record = False  # Despite its status, the record that a consumer's function works on may be good.
 
     def __init__(self, message: str, status: int = 0) -> None:  # pickle needs the default
         """Make the error, as for a mock in a program's tests.

@@ -1,7 +1,7 @@
 #!/bin/sh
 # run.sh BUILD [TEST...]: the tests of the Python library that the table of cases cannot express. PYTHON chooses the interpreter.
 here=$(cd "$(dirname "$0")" && pwd)
-LOGBROKER_BUILD=$(realpath "${1:?usage: $0 BUILD [TEST...]}")
+build=$(realpath "${1:?usage: $0 BUILD [TEST...]}")
 shift
-export LOGBROKER_BUILD PYTHONPATH="$here/../../../client/python" PYTHONDONTWRITEBYTECODE=1
+export PATH="$build:$PATH" PYTHONPATH="$here/../../../client/python" PYTHONDONTWRITEBYTECODE=1
 exec "${PYTHON:-python3}" "$here/main.py" "$@"

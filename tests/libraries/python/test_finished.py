@@ -16,6 +16,9 @@ def test_a_consumer_waits_for_returned_futures() -> None:
                 lambda record: [None, pool.submit(int), pool.submit(work, record)],
                 lambda record: (pool.submit(pool.submit, work, record),),
                 lambda record: wait([pool.submit(work, record)]),
+                lambda record: {pool.submit(work, record): record},
+                lambda record: {"name": "a", "stored": pool.submit(work, record)},
+                lambda record: {record: pool.submit(work, record)}.values(),
                 lambda record: other.apply_async(work, [record]),
             ]):
                 fail(ZeroDivisionError, topic.consumer(f"a{number}", until="now").run, function)
@@ -180,7 +183,7 @@ def test_a_topic_reaches_a_unix_socket() -> None:
         local = logbroker.Topic("http://localhost/topics/events", socket="gateway")
         local_later = logbroker.AsyncTopic(away_url, socket=os.path.abspath("gateway"))
         assert os.path.abspath("gateway") in str(fail(logbroker.Unavailable, local.append, "d", timeout=1))
-        broker = subprocess.Popen([os.environ["LOGBROKER_BUILD"] + "/logsupervisor", "-f", "broker.ini"])
+        broker = subprocess.Popen(["logsupervisor", "-f", "broker.ini"])
         atexit.register(lambda: broker.terminate() or broker.wait())
         os.chdir("/")
         pickle.loads(pickle.dumps(local)).append("d", timeout=60)

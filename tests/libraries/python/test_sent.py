@@ -120,7 +120,7 @@ def test_a_reader_fails_after_a_dropped_record_even_if_the_program_caught_the_er
                 assert error.status == 413 and "has lost a record" in str(error) and "detached=True" in str(error)
                 assert rest() == "bc"
     """)
-    assert warnings.count("events/0 --to 2") == 8, warnings
+    assert warnings.count("will come again at the next start") == 8 and "seek" not in warnings, warnings
 
 
 def test_a_reader_fails_after_a_producer_has_given_up() -> None:

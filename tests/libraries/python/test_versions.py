@@ -5,8 +5,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-from test_processes import start_broker
-
 import logbroker
 
 PROGRAMS = [Path(logbroker.__file__), *Path(logbroker.__file__).parents[2].glob("examples/*.py")]
@@ -36,7 +34,7 @@ topic.append("a", timeout=60)
 with topic.producer() as producer:
     producer.send("b")
 assert next(topic.read(timeout=60)) and next(iter(topic.follow()))
-assert "asyncio" not in sys.modules and "concurrent.futures" not in sys.modules
+assert not {"asyncio", "concurrent.futures", "subprocess"} & sys.modules.keys()
 """
-    with start_broker() as url:
-        subprocess.run([sys.executable, "-S", "-c", program, url], check=True, timeout=120)
+    with logbroker.testing.broker() as broker:
+        subprocess.run([sys.executable, "-S", "-c", program, broker.url("events")], check=True, timeout=120)

@@ -1,0 +1,99 @@
+"""Lets a consumer in asyncio wait for the appends that its function has left unfinished."""
+
+__lazy_modules__ = ["asyncio"]
+
+import asyncio
+import functools
+import inspect
+import threading
+from collections.abc import Callable, Coroutine
+from typing import Any, cast
+
+from ._call import Call
+from ._errors import Error
+from ._gateway import Gateway, current_call
+from ._results import WrongResult
+
+Work = Coroutine[Any, Any, Any]
+
+
+class _Append:
+    work: Work
+    task: asyncio.Task[Any] | None = None  # It is None until the append begins.
+
+    def __init__(self, gateway: Gateway) -> None:
+        self.gateway = gateway
+        self.ended = asyncio.Event()
+
+
+def _take_lost_error(task: asyncio.Task[Any] | None) -> BaseException | None:
+    """Return the error of a task whose result the program has not asked for. asyncio has no public call for that."""
+    return task.exception() if task and getattr(task, "_log_traceback", False) else None
+
+
+class Appends:
+    """The appends of one call."""
+
+    def __init__(self, call: Call) -> None:
+        self._call = call
+        self._pending: set[_Append] = set()
+        self._failed: list[_Append] = []
+        self._has_returned = False  # True after the function has returned.
+
+    def add(self, gateway: Gateway, begin: Callable[[], Work]) -> Work:
+        append = _Append(gateway)
+        append.work = self._run(append, begin)
+        self._pending.add(append)
+        return append.work
+
+    async def _run(self, append: _Append, begin: Callable[[], Work]) -> object:
+        call = self._call
+        append.task = asyncio.current_task()
+        try:
+            return await begin()
+        except BaseException as error:
+            self._failed.append(append)
+            if self._has_returned and append.gateway.address == call.owner.gateway.address:
+                cancelled = Error(f"{append.gateway.name}: an append that the function has left unfinished was cancelled")
+                call.failure = call.failure or (error if isinstance(error, Exception) else cancelled)
+            raise
+        finally:
+            del append.work  # A cycle would keep the records until the next garbage collection.
+            self._pending.discard(append)
+            append.ended.set()
+
+    async def wait(self) -> None:
+        """Wait until no append runs. A failure becomes that of the call."""
+        call = self._call
+        self._has_returned = True
+        while self._pending or self._failed:
+            await asyncio.sleep(0)  # A new task begins now, and the callbacks of a failed one run.
+            if not (running := [append for append in self._pending if append.task]):
+                break
+            for append in running:
+                await append.ended.wait()
+        for append in self._failed:
+            if isinstance(error := _take_lost_error(append.task), Exception):
+                call.failure = call.failure or error
+            elif append.gateway.address != call.owner.gateway.address and append.task is not asyncio.current_task():
+                call.owner.best_effort.add(append.gateway)
+        if forgotten := [append.work for append in self._pending if inspect.getcoroutinestate(append.work) == inspect.CORO_CREATED]:
+            for work in forgotten:
+                work.close()
+            raise WrongResult("the function has called an append without await, so its records are not stored")
+
+
+def watch_append[F: Callable[..., Work]](append: F) -> F:
+    """Decorate a method of AsyncTopic. This notes the call itself, because a coroutine without await never runs."""
+
+    @inspect.markcoroutinefunction
+    @functools.wraps(append)
+    def begin(topic: Any, *arguments: object, **options: object) -> Work:  # noqa: ANN401
+        call = current_call.get()
+        is_owned = call and call.is_running and "timeout" not in options and call.owner.loop_thread == threading.get_ident()
+        if not call or not is_owned or topic._gateway in call.owner.best_effort:
+            return append(topic, *arguments, **options)
+        call.appends = call.appends or Appends(call)
+        return call.appends.add(topic._gateway, functools.partial(append, topic, *arguments, **options))
+
+    return cast("F", begin)
