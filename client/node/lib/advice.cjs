@@ -1,5 +1,6 @@
 // The `logbroker seek` commands that errors and warnings name. A command ends its message, so that it is easy to copy.
 "use strict";
+const { describe } = require("./errors.cjs");
 
 const STEP_ADVICE = 'to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))';
 const SKIP_ADVICE = 'to skip such records always, pass onGap: "earliest"';
@@ -16,6 +17,11 @@ const formatSeek = (path, selection) => `logbroker seek --checkpoint ${quoteForS
 /** @param {string} path @param {string} topic @param {number} partition @param {number} next */
 function adviseStep(path, topic, partition, next) {
 	return `${STEP_ADVICE}: ${formatSeek(path, `${topic}/${partition}`)} --to ${next}`;
+}
+
+/** Replaces that advice if the records are good. @param {import("./gateway.cjs").Gateway} gateway @param {unknown} error */
+function announceRepeat({ name, warn }, error) {
+	warn(`${name}: these records will come again at the next start: ${describe(error)}`);
 }
 
 /** Returns the words that follow REWIND_ADVICE. @param {string} path @param {string} topic */
@@ -48,4 +54,4 @@ function explainUnreadable(message, path, topic) {
 	return undefined;
 }
 
-module.exports = { SKIP_ADVICE, adviseRewind, adviseStep, explainRemoval, explainUnreadable };
+module.exports = { SKIP_ADVICE, adviseRewind, adviseStep, announceRepeat, explainRemoval, explainUnreadable };

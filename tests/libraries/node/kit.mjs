@@ -35,10 +35,12 @@ export const readPlace = (directory, partition = 0) => fs.readFileSync(`${direct
 
 /**
  * Serves partitions with `end` records each, and `later` more that came after "now". A read at the end waits.
- * A request gets 503 if `isDown` returns true.
+ * A request gets 503 if `isDown` returns true. `other` serves the topics that are not "events".
  */
-export function serveLog(test, end = 3, { partitions = 1, later = 0, edit = (page) => page, isDown = () => false } = {}) {
-	return listen(test, http.createServer(({ url }, response) => {
+export function serveLog(test, end = 3, { partitions = 1, later = 0, edit = (page) => page, isDown = () => false, other } = {}) {
+	return listen(test, http.createServer((request, response) => {
+		const { url } = request;
+		if (!url.startsWith("/topics/events")) return other(request, response);
 		const query = new URL(url, "http://localhost").searchParams, from = query.get("offset") ?? "";
 		const all = [...Array(partitions).keys()], selected = query.get("partitions")?.split(",").map(Number) ?? all;
 		const next = all.map((p) => from === "now" ? end : Number(RegExp(`(?:^|,)${p}:(\\d+)`).exec(from)?.[1] ?? 0));

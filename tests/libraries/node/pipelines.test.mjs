@@ -131,16 +131,19 @@ for (const [call, read] of Object.entries(readers)) {
 		const directory = makeDirectory(t), { stdout, stderr } = await startStalled(t, directory, '{ until: "now" }', "");
 		const [result, seconds] = JSON.parse(stdout);
 		assert.match(result, RegExp(`^Unavailable: ${LATE}`));
-		assert.deepEqual([seconds >= 30, stderr.match(RegExp(LATE, "g")).length, isSaved(directory)], [true, 2, false]);
+		const count = (text) => stderr.match(RegExp(text + LATE, "g"))?.length ?? 0;
+		assert.deepEqual([seconds >= 30, count("logbroker: "), isSaved(directory)], [true, 2, false]);
+		assert.equal(count("these records will come again at the next start: "), call === "follow" ? 0 : 1);
 	});
 }
 
-test("a consumer names the record that has caused a refused one", async (t) => {
+test("a consumer advises no seek after a producer has dropped a record", async (t) => {
 	for (const read of [readers.run, readers.runBatches]) {
 		const warnings = [], topic = new Topic(await serveLog(t, 1), { warn: (text) => warnings.push(text) });
 		const producer = makeProducer(t, await serveRefusals(t));
 		await assert.rejects(read(topic, makeDirectory(t), { until }, () => producer.send("copy")), { status: 413 });
-		assert.match(warnings.at(-1), /logbroker seek .* events\/0 --to 1$/);
+		assert.match(warnings.at(-1), /: these records will come again at the next start: .* has lost a record: /);
+		assert.doesNotMatch(warnings.join(), /seek|limit/);
 	}
 });
 
