@@ -145,12 +145,13 @@ func TestTheWaitLeavesTheReportOfADroppedRecordToTheProgram(t *testing.T) {
 	expect(t, producer.Close(patient(t)), logbroker.ErrRefused)
 }
 
-func TestAConsumerNamesTheRecordThatHasCausedARefusedOne(t *testing.T) {
+func TestAConsumerAdvisesNoStepAfterADroppedRecord(t *testing.T) {
 	for _, name := range []string{"Run", "RunBatches"} {
 		var warnings journal
 		run := readerKinds[name](open(listen(t, newSource(1).serve), warnings.warn), t.TempDir(), untilNow)
 		expect(t, run(patient(t), forward(produce(t, refuse(413), quiet))), logbroker.ErrRefused)
-		same(t, "seek commands", warnings.count("/0 --to 1"), 1)
+		same(t, "seek commands", warnings.count("logbroker seek"), 0)
+		same(t, "promises", warnings.count(comeAgain), 1)
 	}
 }
 

@@ -104,6 +104,8 @@ func open(url string, warn func(string)) *logbroker.Topic {
 
 func quiet(string) {}
 
+const comeAgain = "/topics/t: these records will come again at the next start: "
+
 // A readerKind makes a reader that saves in a directory, and gets one record at a time.
 type readerKind func(topic *logbroker.Topic, directory string, opts ...logbroker.Option) runner
 
