@@ -1,6 +1,7 @@
 #!/bin/bash
-# run.sh BUILD: the tests of the Node.js library that the table of cases cannot express. They use node from PATH, and no broker.
+# run.sh BUILD: the tests of the Node.js library that the table of cases cannot express. They use node from PATH.
 set -euo pipefail
+PATH=$(realpath "${1:?usage: $0 BUILD}"):$PATH
 # ./runtests reads failures and sums in the format of Check.
 timeout 300 node --test --test-reporter=tap "$(dirname "$0")"/*.test.mjs | awk '
 	{ print (/^ *not ok/ ? "FAIL " : "") $0 }
