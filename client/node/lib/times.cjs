@@ -12,6 +12,11 @@ const AGE = /^(?:now|-?(\d[\d.]* *[a-z\xb5].*)(?<!left))$/i;
 const UNDATED = /^(?:yesterday|today|tomorrow|\d\d?:)/i;
 const WITHOUT_ZONE =
 	/^(?:(yesterday|today|tomorrow)|([a-z]+ *)?(\d{4}-\d\d-\d\d))?(?:T(\d\d)|(?:T| *)(\d\d?):(\d\d)(:[\d.,]+)?)?$/i;
+// The gateway would read these in its own zone: an abbreviation such as CST, and a form of date(1) without a zone.
+const UNCLEAR_ZONES = [
+	/(?:[:T-]\d\d(?:[.,]\d+)?(?: [AP]M)?|(?i:yesterday|today|tomorrow)) *(?!UTC|GMT)[A-Z]{3,6}(?: +\d{4})?$/,
+	/ \d{4} +\d\d?:\d\d:\d\d(?: [AP]M)?$/,
+];
 
 /** Returns the milliseconds east of UTC. @param {number} moment */
 const findEast = (moment) => -new Date(moment).getTimezoneOffset() * MINUTE_MS;
@@ -42,6 +47,13 @@ function addZone(text, isEnd) {
 	return `${weekday}${local}${seconds}${east < 0 ? "-" : "+"}${new Date(Math.abs(east)).toISOString().slice(11, 16)}`;
 }
 
+/** @param {string} text */
+function checkZone(text) {
+	if (AGE.test(text.trim()) || !UNCLEAR_ZONES.some((form) => form.test(text.trim()))) return text;
+	throw new RangeError(`the time "${text}" has no clear zone; `
+		+ "write an offset such as +08:00, UTC, or a name such as Asia/Shanghai");
+}
+
 /** Node.js can be built without Temporal, so this does not name the class. @param {any} time @returns {time is Temporal.Instant} */
 const isInstant = (time) => time?.[Symbol.toStringTag] === "Temporal.Instant";
 
@@ -50,7 +62,7 @@ function encodeTime(parameter, time, option = parameter) {
 	if (time === undefined) return "";
 	if (time === "now") return "&offset=now"; // As a time, "now" would be exact only to a second.
 	if (typeof time === "string" && time !== "")
-		return `&${parameter}=${encodeURIComponent(addZone(time, parameter === "until"))}`;
+		return `&${parameter}=${encodeURIComponent(checkZone(addZone(time, parameter === "until")))}`;
 	const ms = time instanceof Date ? time.getTime() : isInstant(time) ? time.epochMilliseconds : NaN;
 	if (Number.isNaN(ms)) throw new TypeError(`${option} must be a valid Date, a Temporal.Instant, or text such as "5m"`);
 	return `&${parameter}=%40${(Math.max(0, ms) / 1000).toFixed(3)}`;
@@ -70,6 +82,8 @@ class Start {
 	constructor(since, otherwise = "") {
 		this.#parameters = encodeTime("since", since) || otherwise;
 		this.#isTime = since !== undefined;
+		/** The parameter of a `since` that names the same time in each run, or empty. */
+		this.fixed = this.#isTime && !isRelative(since) ? this.#parameters : "";
 		this.#age = typeof since === "string" ? AGE.exec(since.trim()) : null;
 	}
 
