@@ -450,6 +450,15 @@ moment_parse(const char *text, int64_t now_ms, enum moment_side side)
 	return result < 0 && rewrite_any_date(trimmed, plain) ? parse_calendar_time(plain, (time_t)(now_ms / 1000), side) : result;
 }
 
+/* The second present is so late that no span reaches back to 1970. */
+bool
+moment_is_fixed(const char *text)
+{
+	int64_t time_ms = moment_parse(text, 0, MOMENT_EARLIER);
+
+	return time_ms >= 0 && time_ms == moment_parse(text, 2 * (int64_t)SPAN_MAX_MS, MOMENT_EARLIER);
+}
+
 const char *
 moment_explain(int64_t result)
 {

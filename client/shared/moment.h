@@ -20,6 +20,9 @@ enum {
  */
 int64_t moment_parse(const char *text, int64_t now_ms, enum moment_side side);
 
+/* Does the text name the same time in each run? A span, "now" and a time without a date do not. Changes TZ like moment_parse. */
+bool moment_is_fixed(const char *text);
+
 /* Returns what is wrong and what to write instead, or NULL if that result of moment_parse is a time. */
 const char *moment_explain(int64_t result);
 

@@ -4,7 +4,7 @@ libverb_a_SOURCES = \
 	%D%/options_rules.c %D%/options_rules.h %D%/options_table.c %D%/options_table.h \
 	%D%/selection.c %D%/selection.h %D%/verb.c %D%/verb.h
 # The verbs that talk to a broker.
-logbroker_SOURCES += %D%/checkpoint_text.c %D%/checkpoint_positions.c %D%/checkpoint_text.h
+logbroker_SOURCES += %D%/backfill.c %D%/backfill.h %D%/checkpoint_text.c %D%/checkpoint_positions.c %D%/checkpoint_text.h
 logbroker_SOURCES += \
 	%D%/account.c %D%/account.h %D%/ages.c %D%/ages.h %D%/checkpoint.c %D%/checkpoint.h %D%/clients.c %D%/complete.c \
 	%D%/complete.h %D%/consume.c %D%/expect.c %D%/expect.h %D%/init.c %D%/init.h %D%/lines.c %D%/lines.h %D%/links.c \

@@ -30,6 +30,7 @@ struct checkpoint {
 	struct checkpoint_position *positions;	/* by partition */
 	int32_t count;		/* of them */
 	char *selection;	/* the partitions that the job reads (selection.h); NULL: all */
+	int64_t since_ms;	/* the time in FILE.since, once it was read or saved; -1: there is no such note */
 	char *http_text;	/* NULL unless the file holds an HTTP position; follower.h then sets the topic and the positions */
 	struct position http;	/* that text, decoded; or the places of a directory */
 	bool is_directory;	/* see shares.h */
@@ -48,6 +49,8 @@ int checkpoint_lock(struct checkpoint *checkpoint, const char *path, const char 
 int checkpoint_read_fingerprints(struct checkpoint *checkpoint, struct tool_reason *reason);
 /* Notes a selection (NULL: all) beside an open checkpoint. Returns an enum tool_exit. */
 int checkpoint_select(struct checkpoint *checkpoint, const char *selection);
+/* Notes durably beside an open checkpoint at which time its job began; -1 removes the note. Returns an enum tool_exit. */
+int checkpoint_save_since(struct checkpoint *checkpoint, int64_t since_ms);
 void checkpoint_close(struct checkpoint *checkpoint);
 
 /* The file that a save replaces, and beside which the locks and notes are. */

@@ -12,6 +12,8 @@
  * the old and the new positions, so that a crash between the two leaves no position without its fingerprint.
  *
  * FILE.partitions has one line, the selection of a job that does not read all partitions.
+ *
+ * FILE.since has one line such as "@1767830400.000", the time at which the job began. The libraries write the same note.
  */
 #include "client/tool/checkpoint_text.h"
 
@@ -89,6 +91,17 @@ take_number(const char **text, char end, int64_t max, int64_t *number)
 	return true;
 }
 
+/* Returns the time in a line of FILE.since, or -1. It needs all three decimals, so that a line that is cut short is no time. */
+static int64_t
+parse_since(const char *text)
+{
+	int64_t seconds, ms;
+
+	if (*text++ != '@' || !take_number(&text, '.', INT64_MAX / 1000 - 1, &seconds) || strlen(text) != 3)
+		return -1;
+	return take_number(&text, '\0', 999, &ms) ? seconds * 1000 + ms : -1;
+}
+
 static int
 take_position(struct checkpoint *checkpoint, const struct line *line)
 {
@@ -134,6 +147,10 @@ take_line(struct checkpoint *checkpoint, const struct line *line, bool *ended)
 {
 	if (*ended)
 		return say_wrong(checkpoint, line, "unexpected text after 'end'");
+	if (line->filled == 1 && parse_since(line->text) >= 0) {
+		tool_say("%s only notes when a reader began; give that reader's position file or directory", checkpoint->path);
+		return TOOL_USAGE;
+	}
 	if (line->filled == 1)
 		return strcmp(line->text, first_line) == 0 ? TOOL_DONE :
 		    say_wrong(checkpoint, line, "not 'logbroker checkpoint 1'");
@@ -363,6 +380,33 @@ checkpoint_text_read_fingerprints(struct checkpoint *checkpoint, struct tool_rea
 	return TOOL_USAGE;
 }
 
+int
+checkpoint_text_read_since(struct checkpoint *checkpoint)
+{
+	char name[PATH_MAX], line[LINE_BYTES];
+	FILE *file = checkpoint_text_name_beside(name, checkpoint, ".since") ? fopen(name, "re") : nullptr;
+	bool good = true;
+	int result = TOOL_DONE;
+
+	checkpoint->since_ms = -1;
+	if (file == nullptr)
+		return errno == ENOENT ? TOOL_DONE : checkpoint_text_say_unreadable(&(struct checkpoint){ .path = name });
+	for (size_t length; good && (length = read_line(file, line)) > 0;) {
+		good = strlen(line) == length && accept_encoding(line);
+		squeeze_blanks(line);
+		if (good && line[0] != '\0')
+			good = checkpoint->since_ms < 0 && (checkpoint->since_ms = parse_since(line)) >= 0;
+	}
+	if (ferror(file)) {
+		result = checkpoint_text_say_unreadable(&(struct checkpoint){ .path = name });
+	} else if (!good || checkpoint->since_ms < 0) {
+		tool_say("%s is damaged; remove it", name);
+		result = TOOL_USAGE;
+	}
+	fclose(file);
+	return result;
+}
+
 /* ---- printing ---- */
 
 void
@@ -402,4 +446,10 @@ void
 checkpoint_text_print_selection(FILE *file, const struct checkpoint *checkpoint)
 {
 	fprintf(file, "%s\n", checkpoint->selection);
+}
+
+void
+checkpoint_text_print_since(FILE *file, const struct checkpoint *checkpoint)
+{
+	fprintf(file, "@%" PRId64 ".%03d\n", checkpoint->since_ms / 1000, (int)(checkpoint->since_ms % 1000));
 }

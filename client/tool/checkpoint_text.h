@@ -1,5 +1,5 @@
 /*
- * The names and the text of a checkpoint's files, for checkpoint.c. Locks and replaces nothing.
+ * The names and the text of a checkpoint's files. Locks and replaces nothing.
  * Functions that return int return an enum tool_exit, after a message if they fail.
  */
 #ifndef CLIENT_CHECKPOINT_TEXT_H
@@ -15,14 +15,16 @@ bool checkpoint_text_name_beside(char name[PATH_MAX], const struct checkpoint *c
 
 /* Reads the positions from `fd`, which stays the caller's. Refuses those of another topic, unless `topic` is NULL. */
 int checkpoint_text_read(struct checkpoint *checkpoint, int fd, const char *topic);
-/* These read FILE.partitions and FILE.fingerprints, if they exist. */
+/* These read FILE.partitions, FILE.fingerprints and FILE.since, if they exist. */
 int checkpoint_text_read_selection(struct checkpoint *checkpoint);
 int checkpoint_text_read_fingerprints(struct checkpoint *checkpoint, struct tool_reason *reason);
+int checkpoint_text_read_since(struct checkpoint *checkpoint);
 /* Reports errno for the checkpoint's path. */
 int checkpoint_text_say_unreadable(const struct checkpoint *checkpoint);
 
 void checkpoint_text_print_positions(FILE *file, const struct checkpoint *checkpoint);
 void checkpoint_text_print_selection(FILE *file, const struct checkpoint *checkpoint);
 void checkpoint_text_print_fingerprints(FILE *file, const struct checkpoint *checkpoint);
+void checkpoint_text_print_since(FILE *file, const struct checkpoint *checkpoint);
 
 #endif

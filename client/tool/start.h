@@ -5,7 +5,7 @@
  *   it lacks only this partition      at offset 0, so that removed records are a gap; after a run with -p, at the log start
  *   it is new, or there is none       as --from or --since says
  *
- * Only --from earliest and --from OFFSET replace a saved position.
+ * Only --from earliest and --from OFFSET replace a saved position. A first start notes its fixed --since; see backfill.h.
  * Functions that return int return 0, or -1 after an error message.
  */
 #ifndef CLIENT_START_H
@@ -25,6 +25,7 @@ struct start {
 	struct lb_subscription *subscription;
 	bool resumes;			/* from a checkpoint that has positions */
 	bool has_read_all;		/* the checkpoint lacks only partitions that were added since its last run */
+	bool has_noted_since;
 	int32_t first_count;		/* of the topic's partitions at a new checkpoint's first run; otherwise 0 */
 	int32_t loaded;			/* calls of start_load */
 	int32_t unkept;			/* those less the calls of start_keep; with --since, only a failed start leaves any */

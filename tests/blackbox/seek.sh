@@ -119,6 +119,24 @@ a_mistake_changes_nothing() {
 	stop_broker
 }
 
+a_note_of_since_stays_and_is_no_position() {
+	local note notes=(job/{checkpoint.,follower.,directory/}since)
+	begin
+	echo @1767830400.000 | tee "${notes[@]}" >out
+	for path in "${kinds[@]}"; do
+		seek "$path" t --to earliest --apply
+		[ "$(offsets_of "$path")" = '0 0' ]
+	done
+	for note in "${notes[@]}"; do
+		[ "$(<"$note")" = @1767830400.000 ]
+		leaves_files 2 'only notes when a reader began' "$note" t --to earliest --apply
+		has_status 2 logbroker topics --checkpoint "$note" t >out 2>topics.err
+		grep -q 'only notes when a reader began' topics.err
+	done
+	leaves_files 2 usage job/follower* t --to end --apply
+	stop_broker
+}
+
 the_printed_command_undoes_the_move() {
 	local path="job/it's \$(touch ran)"
 	begin
@@ -457,6 +475,7 @@ restore_prints_the_position_of_each_topic() {
 
 check a_preview_counts_records_and_writes_nothing
 check a_mistake_changes_nothing
+check a_note_of_since_stays_and_is_no_position
 check the_printed_command_undoes_the_move
 check removed_records_are_neither_a_target_nor_skipped
 check only_moved_partitions_get_a_fingerprint

@@ -156,6 +156,22 @@ checkpoint_puts_the_saved_files_back_and_keeps_the_others_aside() {
 	has_status 1 compgen -G "positions$PWD/var/job/.before*"
 }
 
+# After the backup, each job begins anew: one loses its note, and the other gets one.
+checkpoint_restores_each_note_of_since_with_its_position() {
+	mkdir job
+	start_broker
+	put 1 5
+	exits 0 consume --checkpoint job/dated --since @0 t
+	exits 0 consume --checkpoint job/plain t
+	back_up --checkpoint job
+	rm job/dated job/plain
+	exits 0 consume --checkpoint job/dated t
+	exits 0 consume --checkpoint job/plain --since @1 t
+	[ "$(echo job/*.since)" = job/plain.since ]
+	restores 1 5 --checkpoint job
+	[ "$(grep -H . job/*.since)" = job/dated.since:@0.000 ]
+}
+
 checkpoint_creates_a_lost_directory() {
 	back_up_a_consumer
 	rm -r var other
@@ -394,6 +410,7 @@ check the_guard_follows_a_link_and_fails_if_its_disk_is_away
 check the_guard_fails_if_it_cannot_list_one_destination
 check the_guard_takes_no_option_of_a_restore
 check checkpoint_puts_the_saved_files_back_and_keeps_the_others_aside
+check checkpoint_restores_each_note_of_since_with_its_position
 check checkpoint_creates_a_lost_directory
 check checkpoint_keeps_a_link_unless_a_saved_file_has_its_name
 for position in '' 0:5 00000000000000000050002AAFZ; do

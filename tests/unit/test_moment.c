@@ -81,6 +81,20 @@ START_TEST(a_time_has_its_meaning)
 }
 END_TEST
 
+START_TEST(only_a_time_with_its_date_is_fixed)
+{
+	static const char *const fixed[] = { "@0", "1798228800250", "2026-01-31", "Fri 2026-12-25 20:00:00 CET",
+		"Fri Dec 25 20:00:00 UTC 2026" };
+	static const char *const others[] = { " NOW ", "0s", "10m", "99999d", "99999 years ago", "+1.5h", "0:00", "14:05Z",
+		"14:05 CEST", "yesterday", "today UTC", "tomorrow 14:05", "nonsense" };
+
+	for (size_t i = 0; i < sizeof(fixed) / sizeof(fixed[0]); i++)
+		ck_assert_msg(moment_is_fixed(fixed[i]), "'%s' is not fixed", fixed[i]);
+	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
+		ck_assert_msg(!moment_is_fixed(others[i]), "'%s' is fixed", others[i]);
+}
+END_TEST
+
 START_TEST(other_text_is_refused)
 {
 	for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
@@ -126,6 +140,7 @@ main(void)
 
 	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
 	tcase_add_loop_test(tests, a_time_has_its_meaning, 0, sizeof(valid) / sizeof(valid[0]));
+	tcase_add_test(tests, only_a_time_with_its_date_is_fixed);
 	tcase_add_test(tests, other_text_is_refused);
 	tcase_add_test(tests, a_named_zone_applies_to_one_time_only);
 	tcase_add_test(tests, a_mark_is_rounded_up_and_shown_in_utc);
