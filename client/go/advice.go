@@ -14,11 +14,12 @@ import (
 )
 
 const (
-	stepAdvice = `to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))`
-	skipAdvice = "to skip such records always, pass WithOnGap(GapEarliest)"
-	goneText   = "410 offset %d is gone; the log starts at %d in partition %d"
-	damageText = "500 the record at offset %d is damaged in partition %d"
-	gapText    = "500 offset %d has no record in partition %d"
+	stepAdvice    = `to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))`
+	skipAdvice    = "to skip such records always, pass WithOnGap(GapEarliest)"
+	goneText      = "410 offset %d is gone; the log starts at %d in partition %d"
+	lostStartText = "410 the period's first records are gone"
+	damageText    = "500 the record at offset %d is damaged in partition %d"
+	gapText       = "500 offset %d has no record in partition %d"
 )
 
 var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
@@ -65,6 +66,15 @@ func (g *gateway) explainRemoval(err *Error, checkpoint string) *Error {
 	}
 	seek := formatSeek(checkpoint, fmt.Sprintf("%s/%d", g.topicName(), partition))
 	return refusal(err.Status, "%v; %s; to skip only these, %s: %s --to earliest --apply", err.cause, skipAdvice, how, seek)
+}
+
+// explainLostStart adds the way forward if retention has removed the start of a Reader's period.
+func (g *gateway) explainLostStart(err *Error) *Error {
+	if strings.HasPrefix(err.cause.Error(), g.name+": "+lostStartText) {
+		err.cause = fmt.Errorf("%w; to read the remaining records, pass WithOffsets instead of WithSince, "+
+			"with the result of topic.Offsets(ctx, WithSince(...))", err.cause)
+	}
+	return err
 }
 
 // explainUnreadable replaces the gateway's advice for a damaged record or a gap in Kafka. It returns nil for any other error.

@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 )
 
 const (
@@ -27,7 +28,7 @@ var topicText = regexp.MustCompile(`^(\S+)\s+(\d{1,6})$`)
 // These come from "4 711", from a partition and its offset, or from a line that >> has added. A tag has 8 digits.
 var twoNumbers = regexp.MustCompile(`^[!-~]+[\s\pZ]+\d{1,7}([\s\pZ]|$)|\n\s*@?\d+$`)
 
-// A directory has the files that the consumers of one job share: "topic", "lock", and one for each partition.
+// A directory has the files that the consumers of one job share: "topic", "lock", "since", and one for each partition.
 type directory struct {
 	path  string // absolute
 	topic string
@@ -100,8 +101,9 @@ func (d *directory) saveCount(count int) error {
 	return replaceFile(d.join("topic"), fmt.Sprintln(d.topic, count))
 }
 
-// extend adds the files of the next partitions. It returns ErrFileInUse if another consumer was faster.
-func (d *directory) extend(starts places) error {
+// extend adds the files of the next partitions. A first start also notes since. It returns ErrFileInUse if another consumer
+// was faster.
+func (d *directory) extend(starts places, since time.Time) error {
 	lock, err := createAndLock(d.join("lock"))
 	if err != nil {
 		return err
@@ -120,6 +122,9 @@ func (d *directory) extend(starts places) error {
 		if err := d.saveCount(0); err != nil {
 			return err
 		}
+		if err := writeNote(d.join("since"), since); err != nil {
+			return err
+		}
 	}
 	for _, partition := range sortedKeys(starts) {
 		if err := writeFile(d.join(partition), nil, formatSave(starts[partition], d.tag)); err != nil {
@@ -130,6 +135,33 @@ func (d *directory) extend(starts places) error {
 		return err
 	}
 	return d.saveCount(before + len(starts))
+}
+
+// lowerNote returns ErrFileInUse if another consumer has the lock.
+func (d *directory) lowerNote(since time.Time) error {
+	lock, err := createAndLock(d.join("lock"))
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if noted, err := readNote(d.join("since")); err != nil || !since.Before(noted) { // Another consumer may have been faster.
+		return err
+	}
+	return writeNote(d.join("since"), since)
+}
+
+// peek reads the places of all shares, without their locks. A file that take would refuse gives the offset -1.
+func (d *directory) peek() places {
+	found := places{}
+	for partition := range d.count {
+		text, _ := readText(d.join(partition))
+		p, ok := parseSave(text)
+		if !ok || twoNumbers.MatchString(text) {
+			p.offset = -1
+		}
+		found[partition] = p
+	}
+	return found
 }
 
 // take locks a partition's file, or returns ErrFileInUse.
@@ -164,7 +196,7 @@ func (f *partitionFile) adopt() (err error) {
 	if err != nil {
 		return err
 	}
-	p, ok := parsePlace(append(strings.Fields(text), "")[0])
+	p, ok := parseSave(text)
 	if !ok {
 		return f.noOffset()
 	} else if twoNumbers.MatchString(text) {
@@ -224,6 +256,10 @@ func (f *partitionFile) flush() error {
 func (f *partitionFile) close() error {
 	defer f.lock.Close()
 	return f.flush()
+}
+
+func parseSave(text string) (p place, ok bool) {
+	return parsePlace(append(strings.Fields(text), "")[0])
 }
 
 func formatSave(p place, tag string) string {

@@ -1,7 +1,8 @@
 #!/bin/sh
-# run.sh BUILD [OPTION...]: the tests of the Go library that the table of cases cannot express. They need no broker. The options
-# are for go test, and GO chooses the toolchain.
-: "${1:?usage: $0 BUILD [OPTION...]}"
+# run.sh BUILD [OPTION...]: the tests of the Go library that the table of cases cannot express. Some start the broker of that
+# build. The options are for go test, and GO chooses the toolchain.
+build=$(realpath "${1:?usage: $0 BUILD [OPTION...]}") || exit 1
+export PATH="$build:$PATH"
 shift
 cd "$(dirname "$0")" || exit 1
 go=${GO:-go}
