@@ -128,7 +128,7 @@ class Call {
 					if (unknownTries > 0) await probe(gateway, deadline);
 					if (unknownTries > 0 && !this.isOpen) break;
 					const answer = await gateway.attempt(suffix, body, deadline);
-					if (problem) this.#owner.outages.noteAnswer();
+					if (problem) this.#owner.outages.noteAnswer(gateway.name);
 					return answer;
 				} catch (error) {
 					if (!(error instanceof LogbrokerError)) throw error;

@@ -32,10 +32,11 @@ class OutageLog {
 		return result;
 	}
 
-	noteAnswer() {
+	/** @param {string} name The topic that has answered. */
+	noteAnswer(name = this.#gateway.name) {
 		if (!this.#hasWarned) return;
 		this.#hasWarned = false;
-		this.#gateway.warn(`${this.#gateway.name}: the gateway answers again`);
+		this.#gateway.warn(`${name}: the gateway answers again`);
 	}
 
 	/** Lets the next retry warn at once. */
