@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import http from "node:http";
+import net from "node:net";
 import test from "node:test";
 import { makeDirectory } from "./kit.mjs";
 import { Topic, makeScene, now, pass, serveOutage, waitFor } from "./scene.mjs";
@@ -113,6 +114,17 @@ test("an append waits for a slow answer without a second request", async (t) => 
 	await pass(20_000);
 	held.writeHead(204, { "Logbroker-Partition": 0, "Logbroker-First-Offset": 7 }).end();
 	assert.deepEqual([await scene.ended, scene.requests], ["ended", ["a"]]);
+});
+
+test("an append takes 40 s of silence for an unknown outcome", async (t) => {
+	const scene = await makeScene(t, ["hang", "ok"]), { mock } = t.mock.method(net.Socket.prototype, "setTimeout");
+	scene.start(() => scene.out.append("a"));
+	await scene.see();
+	// The hurried clock does not reach the timers of sockets.
+	const last = mock.calls.findLast((call) => call.this.remotePort === Number(new URL(scene.url).port));
+	assert.deepEqual(last.arguments, [40_000]);
+	last.this.emit("timeout");
+	assert.deepEqual([await scene.ended, scene.requests], ["ended", ["a", "GET", "a"]]);
 });
 
 const ownLimits = {
