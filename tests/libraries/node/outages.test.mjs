@@ -320,14 +320,14 @@ test("an append that outlives a failed function gets 5 s more, and is not sent a
 });
 
 test("a task that outlives its call is an ordinary caller, also during the next call", async (t) => {
-	const scene = await makeScene(t, ["lost", "ok"], { end: 2 }), next = Promise.withResolvers();
+	const scene = await makeScene(t, ["down", "lost", "ok"], { end: 2 }), next = Promise.withResolvers();
 	let task, result;
 	await scene.start(async ({ offset }) => {
 		if (offset === 0) return void (task = next.promise.then(() => scene.out.append("a")).catch(({ name }) => name));
 		next.resolve();
 		result = await task;
 	});
-	assert.deepEqual([result, scene.requests, scene.isSaved()], ["OutcomeUnknown", ["a"], true]);
+	assert.deepEqual([result, scene.requests, scene.warnings, scene.isSaved()], ["OutcomeUnknown", ["a", "a"], [], true]);
 });
 
 test("an append in the warn of a consumer or of a producer is ordinary", async (t) => {
