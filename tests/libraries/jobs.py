@@ -18,7 +18,7 @@ class Job:
 
     def __init__(self, topic: Handle, **options: object) -> None:
         DIRECTORY.parent.mkdir(exist_ok=True)
-        function = {name: options.pop(name) for name in ("fail_on", "hold_on", "pause") if name in options}
+        function = {name: options.pop(name) for name in ("fail_on", "hold_on", "pause", "output", "records") if name in options}
         self.consumer = topic.consumer(**{"directory": "state/mailer"} | options)
         self.run: Call = self.consumer.start("run", ledger=str(LEDGER), **function)
 

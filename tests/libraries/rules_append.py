@@ -11,6 +11,10 @@ CANCELLING = ("asyncio", "go", "node")
 CONNECTIONS = 32
 
 
+def describe_slices(count: int, size: int) -> str:
+    return f"; this call has {count} records with {size} bytes; append them in slices, or lower the limit of the consumer"
+
+
 @rule(7)
 def it_retries_what_was_not_stored(scene: Scene) -> None:
     steps = [answer(408), answer(429), *(answer(status, NOT_STORED) for status in (502, 503, 504))]
@@ -73,6 +77,17 @@ def an_oversized_body_is_refused(scene: Scene) -> None:
     scene.topic.start("append_many", records=["x" * 1_000_000] * 17, timeout=PATIENCE).fails("Refused", status=413)
     scene.topic.do("append", record="a")
     scene.holds("a")
+
+
+@rule(7)
+def a_413_advises_slices_unless_one_record_can_be_the_cause(scene: Scene) -> None:
+    scene.proxy.otherwise = answer(413)
+    for operation in "append_many", "append_batch":
+        for records, ending in (["a", "bc", "def"], describe_slices(3, 6)), (["a"], ""), (["a", "x" * (8 << 20)], ""):
+            scene.proxy.requests.clear()
+            error = scene.proxied.start(operation, records=records, timeout=PATIENCE).fails("Refused", status=413)
+            same(error.message.partition(": 413 ")[2], f"the proxy's reason{ending}", f"the error of {operation}")
+            same(len(scene.proxy.requests), 1, "requests")
 
 
 @rule(8)

@@ -165,12 +165,14 @@ def a_period_that_has_lost_its_start_is_refused(scene: Scene) -> None:
     scene.trim(1)
     for since, end in zip(("1h", "2020-01-01"), ENDS, strict=True):
         error = scene.topic.read(since=since, **end).start("take").fails("Refused", status=410)
-        check(re.search(r"the earliest complete period starts at \S+Z$", error.message), f"the error must name a time: {error}")
+        ending = r"the earliest complete period starts at \S+Z; to read the remaining records, .*(?i:offsets).*$"
+        check(re.search(ending, error.message), f"the error must name a time, and advise offsets: {error}")
         for call in Job(scene.topic, since=since, **end).run, scene.topic.follow(since=since, **end).start("next"):
             error = call.fails("Refused", status=410)
             option = OPTION.get(scene.language, 'on_gap="earliest"')
             check(error.message.endswith(f"Z; to skip such records always, pass {option}"), f"the error must advise: {error}")
     scene.fill(["kept"], 1)
-    same(scene.topic.do("offsets", at="1h"), {"0": 0, "1": 1}, "the offsets")
+    same(offsets := scene.topic.do("offsets", at="1h"), {"0": 0, "1": 1}, "the offsets")
+    same(scene.topic.read_all(offsets=offsets), [[1, 1, "kept"]], "the records of the advised read")
     same(list_texts(follow_to_end(scene.topic, since="1h", on_gap="earliest")), ["kept"], "the follower's records")
     same(catch_up(scene.topic, since="1h", on_gap="earliest"), ["kept"], "the consumer's records")

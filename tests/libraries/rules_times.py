@@ -16,6 +16,14 @@ from rules_until import follow_to_end, join
 from rules_warnings import OUTAGE
 from scene import Scene, check, let_records_age, rule, same, until
 
+UNCLEAR_TIMES = ("Fri 2027-01-08 09:00 CST", "2027-01-08 09:00:00.5 CET", "2027-01-08 EST", "09:00 CEST", "today CST",
+                 "Fri Jan  8 09:00:00 CST 2027", "Fri 08 Jan 2027 09:00:00 AM CST", "Fri, 08 Jan 2027 09:00:00",
+                 "Fri 08 Jan 2027 09:00:00 AM")
+CLEAR_FORMS = (  # hours east of UTC, and a format of strftime; the program is at +08:00
+    (0, "%F %H:%M UTC"), (0, "%F %H:%M GMT"), (0, "%FT%H:%MZ"), (0, "%a %b %e %T UTC %Y"), (9, "%F %H:%M Japan"),
+    (8, "%F %H:%M +08:00"), (8, "%F %H:%M Asia/Shanghai"), (8, "%a, %d %b %Y %T +0800"), (8, "%^a %F %H:%M"),
+)
+
 
 def prepare_readers(topic: Handle, since: str = "now") -> Callable[[], list[list[str]]]:
     """Makes two followers and a consumer. The result runs them to the ends, and returns the texts of each."""
@@ -157,6 +165,35 @@ def text_gets_the_offset_of_its_own_date(scene: Scene) -> None:
         check(is_today, f"{text} is {days} days after {midnight}")
     for text in "2026-02-30", "24:05", "Mon 2026-01-31", "14":
         topic.read(since=text, timeout=PATIENCE).start("take").fails("Refused", status=400)
+
+
+@rule(40)
+def a_time_without_a_clear_zone_is_a_bad_argument(scene: Scene) -> None:
+    calls = [("offsets", "at", {})]
+    calls += [(operation, option, {"name": "wrong"} | fields) for option in ("since", "until")
+              for operation, fields in (("read", {}), ("follow", {}), ("consumer", {"directory": "state"}))]
+    for text, (operation, option, fields) in itertools.product(UNCLEAR_TIMES, calls):
+        complaint = f'the time "{text}" has no clear zone; write an offset such as +08:00, UTC, or a name such as Asia/Shanghai'
+        scene.proxied.start(operation, **fields, **{option: text}).fails("BadArgument", saying=complaint)
+    same(scene.proxy.connections, 0, "connections")
+
+
+@rule(40, partitions=1)
+def the_zone_of_the_gateway_changes_no_period(scene: Scene) -> None:
+    """CST is the abbreviation of both zones."""
+    with scene.outage():
+        os.environ["TZ"] = "America/Chicago"
+    topic = scene.open(driver=scene.start_driver(TZ="Asia/Shanghai"))
+    scene.fill(["a"])
+    for zone, form in CLEAR_FORMS:
+        now = datetime.now(timezone(timedelta(hours=zone)))
+        before, after = (f"{now + timedelta(minutes=minutes):{form}}" for minutes in (-20, 20))
+        same([topic.do("offsets", at=text)["0"] for text in (before, after)], [0, 1], f"the offsets at {before} and {after}")
+    for text, offset in {"5 MIN AGO": 0, "1 day AGO": 0, "+5 MIN": 1, "YESTERDAY": 0, "TOMORROW": 1, "@0": 0}.items():
+        same(topic.do("offsets", at=text)["0"], offset, f"the offset at {text}")
+    same(topic.read_all(until="NOW"), [[0, 0, "a"]], "the records until NOW")
+    topic.start("offsets", at=f"{datetime.now(timezone(timedelta(hours=8))):%a %F %H:%M} CST").fails("BadArgument")
+    topic.start("offsets", at="SOON", timeout=PATIENCE).fails("Refused", status=400)
 
 
 @rule(40, seconds=4)

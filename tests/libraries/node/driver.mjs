@@ -85,7 +85,7 @@ const operations = {
 		const { timeout, ...rest } = options, signal = timeout ? AbortSignal.timeout(timeout) : options.signal;
 		consumers.set(name, topics.get(topic).consumer(directory, { ...rest, signal }));
 	},
-	run({ consumer, ledger, fail_on: failOn, hold_on: holdOn, pause }, { signal }) {
+	run({ consumer, ledger, fail_on: failOn, hold_on: holdOn, pause, output, records }, { signal }) {
 		signal.addEventListener("abort", () => consumers.get(consumer).stop());
 		return consumers.get(consumer).run(async (record) => {
 			const [partition, offset, text] = toRow(record);
@@ -93,6 +93,7 @@ const operations = {
 			if (ledger) fs.appendFileSync(ledger, `${partition} ${offset} ${text}\n`, "latin1");
 			while (text === holdOn && !fs.existsSync("release")) await sleep(10);
 			if (pause) await sleep(1000 * pause);
+			if (output) await topics.get(output).appendMany(records.map(toBytes));
 		});
 	},
 	producer({ topic, name }, options) {
