@@ -187,7 +187,8 @@ def a_consumer_names_the_record_at_which_its_function_fails(scene: Scene) -> Non
     until(lambda: "--to 3" in scene.stderr(), "the warning")
     apply_advice(scene.stderr())
     same(catch_up(topic, fail_on="bad"), ["c"], "the records after the step")
-    expect_warnings(scene, f"NAME: the function failed at offset 2 in partition 3; {describe_step(DIRECTORY, 3, 3)}")
+    end = ["NAME: the consumer has failed: BadRecord('bad record')"] * (scene.language == "asyncio")
+    expect_warnings(scene, f"NAME: the function failed at offset 2 in partition 3; {describe_step(DIRECTORY, 3, 3)}", *end)
 
 
 @rule(25, languages=WITH_PRODUCER)
