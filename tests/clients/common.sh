@@ -32,6 +32,10 @@ install_python() {
 	install_requirements "$here/requirements.txt"
 }
 
+install_fastapi() {
+	install_requirements "$top/tests/sites/requirements.txt"
+}
+
 install_pandas() {
 	install_requirements "$here/pandas.txt"
 }

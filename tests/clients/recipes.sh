@@ -216,7 +216,7 @@ has_invoice() {
 the_pipeline_saves_a_batch_only_with_its_dead_letter() {
 	local id
 	more_topics=$'orders = 6\ninvoices = 1' start_gateway
-	print_recipe $tutorial run_batches >invoicer.py
+	print_recipe $tutorial 'def send_invoice' >invoicer.py
 	printf '{"id":1,"customer":7}\n\377\n' | logbroker produce orders/0
 	fails_with 404 timeout 120 python3 invoicer.py
 	stop_broker

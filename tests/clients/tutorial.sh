@@ -81,43 +81,6 @@ pandas_changes_no_value() {
 	stop_broker
 }
 
-# write_test BODY: writes a program that uses the fixture.
-write_test() {
-	mkdir tmp
-	LOGBROKER_ADDR=unused gateway=unused print_example contextmanager $page >test.py
-	printf 'import os\nfrom urllib.request import urlopen\nwith topic() as url:\n    %s\n' "$1" >>test.py
-}
-
-# The broker removes its directory last.
-the_broker_has_stopped() {
-	[ -z "$(ls tmp)" ]
-}
-
-the_fixture_yields_a_json_topic() {
-	write_test 'urlopen(url, b"[1,2]"); print(urlopen(url + "/records").read().decode().replace("\n", ""))'
-	TMPDIR=tmp no_proxy='*' timeout 120 python3 test.py >printed 2>python.err
-	grep -qxF '[1,2]' printed
-	the_broker_has_stopped
-}
-
-# the_fixture_stops_the_broker_after STATEMENT STATUS
-the_fixture_stops_the_broker_after() {
-	local status=0
-	write_test "print(os.listdir('tmp'), flush=True); $1"
-	{ TMPDIR=tmp timeout 120 python3 test.py >printed || status=$?; } 2>python.err
-	[ $status = "$2" ]
-	grep -q "^\['logbroker-dev" printed
-	await the_broker_has_stopped
-}
-
-the_fixture_shows_why_the_broker_did_not_start() {
-	local status=0
-	write_test pass
-	TMPDIR=missing timeout 120 python3 test.py 2>python.err || status=$?
-	[ $status = 1 ]
-	grep -q 'set TMPDIR' python.err
-}
-
 booblik_appends_and_follows() {
 	start_gateway
 	echo old | logbroker produce events
@@ -146,9 +109,5 @@ check a_reader_with_only_the_build_gets_from_the_first_steps_to_pandas
 check append_stores_all
 check pandas_loads_more_than_one_plain_answer_holds
 check pandas_changes_no_value
-check the_fixture_yields_a_json_topic
-check the_fixture_stops_the_broker_after 'assert False' 1
-check the_fixture_stops_the_broker_after 'os.kill(os.getpid(), 9)' 137
-check the_fixture_shows_why_the_broker_did_not_start
 check booblik_appends_and_follows
 finish

@@ -7,7 +7,7 @@ rows_*.py. Output, tables, settings and single commands need neither.
 import re
 from collections.abc import Iterator
 
-from manual import PAGES, TOP, Display, File, Source, list_displays, split_commands
+from manual import PAGES, READMES, TOP, Display, File, Source, list_displays, split_commands
 
 # Matches any sign that an example uses the broker.
 CLIENT = r"""\blogbroker\ (?:\S+\ )*?(?:produce|consume|replay|follow|tail|dump)\b | \blogbroker-(?:journal|kafka\ mirror)\b
@@ -30,7 +30,7 @@ def is_settings(display: str) -> bool:
 
 def find_programs(page: str, display: str) -> list[str]:
     """The parts of a display that need a row."""
-    if display.startswith(("$ ", "# ")) or page == "README.md" and not has(CODE, re.sub(r"\s# .*", "", display)):
+    if display.startswith(("$ ", "# ")) or page in READMES and not has(CODE, re.sub(r"\s# .*", "", display)):
         commands = split_commands(display)
         return [command for command in commands if has(LOOP, command) or has(CLIENT, command) and has(JOINED, command)]
     is_code = any(has(pattern, display) for pattern in (CLIENT, CODE, LOOP, "://"))
@@ -52,7 +52,7 @@ def find_strays(sources: list[Source]) -> Iterator[str]:
         except LookupError as error:
             yield str(error)
     advice = "give it a row in tests/examples/rows_*.py, or a reason in EXEMPT there"
-    for page in ["README.md", *(path.name for path in PAGES)]:
+    for page in [*READMES, *(path.name for path in PAGES)]:
         for program in (program for display in list_displays(page) for program in find_programs(page, display)):
             if not is_covered(page, program, present):
                 yield f"{page} has the example '{program.splitlines()[0]}'; {advice}"
@@ -74,7 +74,7 @@ def find_unsafe_units() -> Iterator[str]:
 def find_wasteful_followers() -> Iterator[str]:
     """Without a linger, these followers run their command or save their position after almost every record."""
     follower = r"(?s)\blogbroker .*\b(?:follow|tail -f) .*--exec-batch|\.follow\(position="
-    for page in ["README.md", *(path.name for path in PAGES)]:
+    for page in [*READMES, *(path.name for path in PAGES)]:
         for command in (command for display in list_displays(page) for command in split_commands(display)):
             if re.search(follower, command) and "linger" not in command:
                 yield f"{page} has the follower '{command.splitlines()[0]}'; add a linger"
@@ -82,7 +82,7 @@ def find_wasteful_followers() -> Iterator[str]:
 
 def find_times_without_date() -> Iterator[str]:
     """Typed in the morning, 14:00 is in the future, and a consumer that starts there skips its unread records."""
-    for page in ["README.md", *(path.name for path in PAGES)]:
+    for page in [*READMES, *(path.name for path in PAGES)]:
         for display in list_displays(page):
             for found in re.findall(r"""(?:date -d|since|until|before)[ =]['"]?\d\d?:\d\d""", display):
                 yield f"{page} has an example with '{found}'; add a date"

@@ -1,4 +1,4 @@
-"""Takes the text of an example from README, a manual page or a file."""
+"""Takes the text of an example from a README, a manual page or a file."""
 
 import re
 from dataclasses import dataclass
@@ -6,11 +6,12 @@ from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
 PAGES = sorted(TOP.glob("man/[!.]*.[1-9]"))
+READMES = ["README.md", *(f"client/{language}/README.md" for language in ("python", "go", "node"))]
 ESCAPES = {r"\e": "\\", r"\&": "", r"\-": "-", r"\(aq": "'", r"\(dq": '"', r"\(ha": "^", r"\(ti": "~", r"\(ga": "`"}
 
 
 def read_page(page: str) -> str:
-    return (TOP / page if page == "README.md" else TOP / "man" / page).read_text("utf-8")
+    return (TOP / page if page in READMES else TOP / "man" / page).read_text("utf-8")
 
 
 def unescape(text: str) -> str:
@@ -18,9 +19,9 @@ def unescape(text: str) -> str:
 
 
 def list_displays(page: str) -> list[str]:
-    """The literal displays of a manual page, or the fenced and indented blocks of README."""
+    """The literal displays of a manual page, or the fenced and indented blocks of a README."""
     text = read_page(page)
-    if page == "README.md":
+    if page in READMES:
         blocks = re.findall(r"(?m)^```.*\n((?:.*\n)*?)```$|(?<=\n\n)(    .*\n(?:\n*    .*\n)*)", text)
         return [fenced or re.sub(r"(?m)^    ", "", indented) for fenced, indented in blocks]
     return [unescape(block or line) for block, line in re.findall(r"(?ms)^\.Bd [^\n]*\n(.*?)^\.Ed|^\.Dl ([^\n]*\n)", text)]

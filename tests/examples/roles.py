@@ -17,6 +17,7 @@ from verdict import Observed, count_doubles, is_ordered
 FOR_ALL = ("calm", "restart", "kill", "frozen", "slow")
 FOR_WRITERS = ("lost", "full")
 FOR_READERS = ("retention", "restore")
+OUTAGES = ("restart", "kill", "frozen")
 MARK = b"rec-"
 RECORD = re.compile(rb"rec-(\d{7})-x*-end")
 KEYS = 50
@@ -202,6 +203,7 @@ class Reader(Role):
 
     record: str = "{record}"  # what the log holds; '"{record}"' for a JSON topic
     copy_to: str = ""  # the example appends the records to this topic instead of printing them; add the topic in Row.ini
+    during_append: tuple[str, ...] = FOR_WRITERS  # these mishaps begin during an append, and the others during a read
     output: Callable[[Case], bytes] = Case.stdout  # returns the printed records
     backlog: int = 5000
     log: dict[int, list[int]] = field(default_factory=lambda: defaultdict(list), init=False)  # the numbers in each partition
@@ -294,11 +296,14 @@ class Follower(Reader):
         if not self.from_now:
             case.start()
         require(lambda: case.has_ended() or self._has_all(case), "the first records")
-        case.relay.hold_at(after_marks(1), upstream=case.mishap in FOR_WRITERS)
+        self.set_hold(case)
         if case.mishap == "slow":
             self.owed |= self.append_to_all(case, self.backlog // case.row.partitions, 1000)
         else:
             self.owed |= self.append_to_all(case, 40)
+
+    def set_hold(self, case: Case) -> None:
+        case.relay.hold_at(after_marks(1), upstream=case.mishap in self.during_append)
 
     def _has_probes(self, case: Case) -> bool:
         output = self.read_output(case)
@@ -337,7 +342,7 @@ class OneShot(Reader):
         self.back_up(case)
         self.owed |= self.append_to_all(case, 20)
         self.owed.update(self.append(case, self.victim(case), self.backlog))
-        case.relay.hold_at(after_marks(40 * case.row.partitions + 100), upstream=case.mishap in FOR_WRITERS)
+        case.relay.hold_at(after_marks(40 * case.row.partitions + 100), upstream=case.mishap in self.during_append)
         case.start()
 
     def finish(self, case: Case) -> Observed:

@@ -1,12 +1,12 @@
-"""The programs of logbroker-tutorial(7), logbroker-libraries(3) and README, and the consumer of logbroker-operations(7)."""
+"""The programs of logbroker-tutorial(7), logbroker-libraries(3) and the READMEs, and the consumer of logbroker-operations(7)."""
 
 import json
 from base64 import b64decode
 from dataclasses import dataclass, field
 
 from case import Case, Failure, wait_for
-from manual import Display, File
-from roles import Follower, OneShot, Writer
+from manual import Commands, Display, File
+from roles import FOR_WRITERS, OUTAGES, Follower, OneShot, Reader, Writer, is_append
 from table import ENDS, REPEATS, SURVIVES, Row, expect
 from verdict import Observed
 
@@ -19,6 +19,36 @@ FAILS = ENDS.saying("Unavailable|OutcomeUnknown")
 APPENDS = expect(restart=SURVIVES | FAILS, kill=FAILS, frozen=FAILS, slow=SURVIVES, lost=FAILS, full=SURVIVES | FAILS)
 FOLLOWS = expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES, retention=ENDS.saying("--to earliest"),
                  restore=ENDS.saying("409"))
+COPIES = FOLLOWS | expect(restart=REPEATS, kill=REPEATS, frozen=REPEATS, lost=REPEATS, full=SURVIVES)
+INVOICES = "[topics]\ninvoices = 4\nfailed = 1"
+INSTALL_FASTAPI = """bash -c '. "$0"; install_once fastapi "$top/tests/sites/requirements.txt"' "$TOP/tests/clients/common.sh" """
+UVICORN = 'PYTHONPATH="$TOP/client/python:$TOP/build/clients/fastapi" python3 -B -m uvicorn intake:app'
+COPIER_IN_GO = """package main
+
+import (
+	"context"
+	"log"
+
+	"example.com/shop/internal/logbroker"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func main() {
+	events := must(logbroker.NewTopic("http://localhost:9094/topics/events"))
+	copies := must(logbroker.NewTopic("http://localhost:9094/topics/copies"))
+	log.Fatal(copyAll(context.Background(), must(events.NewConsumer("copier")), copies))
+}
+"""
+BUILD_COPIER = """printf 'module example.com/shop\\ngo 1.27\\n' >go.mod
+mkdir -p internal/logbroker
+cp "$TOP"/client/go/*.go internal/logbroker
+go build -trimpath -buildvcs=false -o example"""
 INSTALL_PANDAS = """bash -c '. "$0"; install_once pandas "$here/pandas.txt"' "$TOP/tests/clients/common.sh" """
 CUT = ENDS.saying("IncompleteRead|ConnectionResetError")
 BAD_ORDERS = {
@@ -31,14 +61,44 @@ BAD_ORDERS = {
 
 
 @dataclass(kw_only=True)
-class Pipeline(Follower):
+class Keyed(Reader):
+    """Copies orders, and is in an append when an outage begins. The copies of each customer must be in one partition."""
+
+    during_append: tuple[str, ...] = FOR_WRITERS + OUTAGES
+
+    def append(self, case: Case, partition: int, count: int, size: int = 1000) -> range:
+        self.record = '{{"id":"{record}","customer":' + str(partition) + "}}"
+        return super().append(case, partition, count, size)
+
+    def observe(self, case: Case, endless: bool) -> Observed:
+        copies = [(json.loads(record), partition) for partition, record in case.broker.read(self.copy_to)]
+        homes = {(copy.get("payer", copy.get("customer")), partition) for copy, partition in copies}
+        if len(homes) > len(dict(homes)):
+            raise Failure("the copies of one customer are in several partitions")
+        return super().observe(case, endless)
+
+
+class Copier(Keyed, Follower):
+    """Runs until it is stopped."""
+
+
+class Backfill(Keyed, OneShot):
+    """Copies the orders that exist at its start, and exits."""
+
+
+@dataclass(kw_only=True)
+class Pipeline(Copier):
     """Gets bad orders before and after the mishap. Each needs a dead letter with its place, its error and its bytes."""
 
     letters: set[tuple[int, int, str, bytes]] = field(default_factory=set, init=False)
 
-    def append(self, case: Case, partition: int, count: int, size: int = 1000) -> range:
-        self.record = '{{"id":"{record}","customer":' + str(partition) + "}}"  # one key for each partition, so its order stays
-        return super().append(case, partition, count, size)
+    def set_hold(self, case: Case) -> None:
+        """The kill meets the append of a dead letter."""
+        if case.mishap == "kill":
+            case.relay.hold_at(lambda chunk: is_append(chunk) and b"/topics/failed" in chunk, upstream=True)
+            self._add_bad_orders(case, 4)
+        else:
+            super().set_hold(case)
 
     def _add_bad_orders(self, case: Case, partition: int) -> None:
         end = len(self.log[partition])
@@ -69,16 +129,35 @@ class Pipeline(Follower):
         return seen
 
 
+def make_copier(language: str, file: str, command: str, build: str = "", files: dict[str, str] | None = None) -> Row:
+    return Row(f"readme-copy-{language}", Display(f"client/{language}/README.md", "copies"), Copier(copy_to="copies"), COPIES,
+               file=file, command=f"HOME=$PWD {command}", build=build, files={**(files or {})}, timeout=40,
+               needs=("python3" if language == "python" else language,), ini="[topics]\ncopies = 4")
+
+
 ROWS = [
     # Each record is a request. Half of them may come during a mishap, and must not count as spinning.
     Row("tutorial-append", Display(PAGE, "key=str(key)"), Writer(line="{key} {record}\n", records=320, backlog=200), APPENDS,
         edits=GATEWAY | FROM_INPUT, command=WITH_LIBRARY, topic="orders", timeout=5),
     Row("tutorial-consumer", Display(PAGE, "def send_mail"), Follower(record='{{"id":"{record}"}}'), FOLLOWS,
         edits=GATEWAY | {"Path.home()": "Path()"}, command=WITH_LIBRARY, topic="orders", timeout=40),
-    Row("tutorial-pipeline", Display(PAGE, "run_batches"), Pipeline(copy_to="invoices"),
-        FOLLOWS | expect(restart=REPEATS, kill=REPEATS, frozen=REPEATS, lost=REPEATS, full=SURVIVES),
-        edits=GATEWAY | {"Path.home()": "Path()"}, command=WITH_LIBRARY, topic="orders", timeout=40,
-        ini="[topics]\ninvoices = 4\nfailed = 1"),
+    *(Row(f"tutorial-{name}", Display(PAGE, mark), Pipeline(copy_to="invoices"), COPIES,
+          edits=GATEWAY | {"Path.home()": "Path()"}, command=WITH_LIBRARY, topic="orders", timeout=40, ini=INVOICES)
+      for name, mark in (("pipeline", "def send_invoice"), ("asyncio", "def add_price"))),
+    # The site runs as printed, and curl sends each line of the input.
+    Row("tutorial-intake", Commands(PAGE, "--json '"), Writer(line="{key} {record}\n", records=120, backlog=120),
+        expect(restart=REPEATS, kill=REPEATS, frozen=REPEATS, slow=SURVIVES, lost=REPEATS, full=SURVIVES),
+        files={"intake.py": Display(PAGE, "FastAPI")}, edits=GATEWAY | {'"c"': """"'$id'\"""", ":7}": ":'${key#key}'}"},
+        build=INSTALL_FASTAPI, setup=lambda case: case.serve(UVICORN, 8000), needs=("curl",), costly=True, forks_for_records=True,
+        command="while read -r key id; do . ./example || exit; done", topic="orders", partitions=2, timeout=5),
+    # Yesterday has orders only if the case has begun before midnight.
+    Row("tutorial-backfill", Display(PAGE, "backfill-"), Backfill(copy_to="invoices"),
+        COPIES | expect(frozen=ENDS.saying("(?s)will come again.*OutcomeUnknown")), edits=GATEWAY | {"Path.home()": "Path()"},
+        command=f"for day in yesterday today; do {WITH_LIBRARY} $(date -u -d $day +%F) || exit; done", topic="orders", timeout=40,
+        ini=INVOICES),
+    make_copier("python", "example", WITH_LIBRARY),
+    make_copier("node", "example.mjs", "node example.mjs", 'mkdir node_modules; cp -r "$TOP/client/node" node_modules/logbroker'),
+    make_copier("go", "copy.go", "./example", BUILD_COPIER, {"main.go": COPIER_IN_GO}),
     # pandas has no timeout, so it waits for a frozen broker. The backlog exceeds what the sockets hold.
     Row("tutorial-pandas", Display(PAGE, "read_json"), OneShot(record='{{"text":"{record}"}}', backlog=15000),
         expect(restart=CUT, kill=CUT, frozen=SURVIVES, slow=SURVIVES, retention=CUT, restore=CUT),
@@ -105,8 +184,11 @@ POSTGRES = [
     *(File(f"client/examples/{name}.service") for name in ("relay", "loader")),
 ]
 FROM_KAFKA = [Display("logbroker-from-kafka.7", text) for text in ("import logbroker", "get_value", "-m venv")]
+FIRST_PROGRAMS = [Display(f"client/{language}/README.md", "printer") for language in ("python", "go", "node")]
+TESTS = [Display(LIBRARIES, text) for text in ("def test_append", "startBroker", "StartTestBroker")]
 EXEMPT = {
-    Display(PAGE, "@contextmanager"): "it appends and reads nothing; tests/clients/tutorial.sh runs it",
+    **dict.fromkeys(FIRST_PROGRAMS, "tests/installs runs it, and tests/libraries has the mishaps"),
+    **dict.fromkeys(TESTS, "it starts its own broker; tests/installs runs it"),
     Display("README.md", "events.consumer"): "tests/blackbox/dev.sh runs it, and tests/libraries has the mishaps",
     File("client/examples/load_postgres.py"): "tests/postgres runs it, and tests/libraries has the mishaps",
     File("client/examples/relay_postgres.py"): "tests/postgres runs it through its mishaps",

@@ -13,9 +13,9 @@ tools=$scratch/tools
 shared=/usr/share/logbroker
 system_python=$(python3 -c 'import sys; print(sys.executable)')
 declare -A cases_of=(
-	[python]='git wheel folder types older own'
-	[node]='git esm commonjs bundle folder types runtime older own'
-	[go]='git upgrade workspace folder older own'
+	[python]='git wheel folder test types older own'
+	[node]='git esm commonjs bundle folder test types runtime older own'
+	[go]='git upgrade workspace folder test older own'
 	[bun]=runtime
 	[deno]=runtime
 )
@@ -50,6 +50,26 @@ print_block() {
 # print_commands LANGUAGE: the README's indented commands.
 print_commands() {
 	sed -n '/^```/q; s/^    //p' "$shared/$1/README.md" | grep .
+}
+
+# print_test TEXT: the example of logbroker-libraries(3) that contains the text.
+print_test() {
+	PYTHONPATH=$top/tests/examples "$system_python" -B -c \
+	    'import sys, manual; print(manual.Display("logbroker-libraries.3", sys.argv[1]).text(), end="")' "$1"
+}
+
+# check_test COMMAND...: the manual's test passes. Its broker has run, and has removed its data.
+check_test() {
+	mkdir sbin tmp
+	cat >sbin/logsupervisor <<-END
+	#!/bin/sh
+	touch "$PWD/started"
+	TMPDIR="$PWD/tmp" exec "$build/logsupervisor" "\$@"
+	END
+	chmod +x sbin/logsupervisor
+	PATH=$PWD/sbin:$PATH timeout 300 "$@"
+	rm started
+	rmdir tmp
 }
 
 list_records() {
@@ -126,6 +146,12 @@ python_folder() {
 	check_program as_user .venv/bin/python -W error program.py
 }
 
+python_test() {
+	install_with_pip "$shared/python"
+	print_test 'def test_append' >test_shop.py
+	check_test .venv/bin/python -W error -c 'import test_shop; test_shop.test_append()'
+}
+
 python_types() {
 	local mypy=(env PYTHONPATH="$tools/mypy" "$system_python" -m mypy --strict --python-executable .venv/bin/python)
 	install_with_pip "$shared/python"
@@ -197,6 +223,12 @@ node_folder() {
 	cmp "$top/COPYING" node_modules/logbroker/COPYING
 	print_block node js >events.mjs
 	check_program as_user node events.mjs
+}
+
+node_test() {
+	install_tarball
+	print_test startBroker >shop.test.mjs
+	check_test node --test shop.test.mjs
 }
 
 node_types() {
@@ -286,6 +318,12 @@ go_git() {
 	git clone -q "file://$PWD/repository" clone
 	install_go_module clone/client/go
 	check_program go run .
+}
+
+go_test() {
+	install_go_files shop
+	print_test StartTestBroker >main_test.go
+	check_test go test
 }
 
 go_older() {

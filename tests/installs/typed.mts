@@ -1,5 +1,6 @@
 // A user's program. tsc must reject each line that is marked, and accept the program without them.
 import { Refused, Topic } from "logbroker";
+import { startBroker } from "logbroker/testing";
 
 export async function store(events: Topic): Promise<number> {
 	await events.append(7); // wrong
@@ -24,6 +25,12 @@ export async function dispose(url: string, key: string | null): Promise<void> {
 	await producer.send("order 7", { key });
 	await events.appendMany(["order 7"], { key }); // wrong
 	follower.stop();
+}
+
+export async function test(): Promise<void> {
+	await using broker = await startBroker(["raw=4", "dead"], { json: true });
+	await new Topic(broker.url("raw")).append("7");
+	broker.url(4); // wrong
 }
 
 export async function load(events: Topic): Promise<void> {

@@ -42,5 +42,11 @@ def consume(events: logbroker.Topic) -> None:
     consumer.run(lambda record: print(record.payload))  # wrong
 
 
+def start_broker() -> logbroker.Topic:
+    with logbroker.testing.broker("raw=4", "dead", json=True) as broker:
+        broker.url(4)  # wrong
+        return logbroker.Topic(broker.url("raw"))
+
+
 async def forward(events: logbroker.AsyncTopic) -> None:
     await events.consumer("copier", until="now").run(lambda record: events.append(record.data))
