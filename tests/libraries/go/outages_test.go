@@ -406,9 +406,9 @@ func TestManyAppendsWarnOnceInTenSecondsAndHoldNoTurnInAPause(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			p.set("204 503")
-			brief, cancel := context.WithTimeout(ctx, time.Millisecond)
-			defer cancel()
-			same(t, "an ordinary append", p.append(brief), nil)
+			began := time.Now()
+			same(t, "an ordinary append", p.append(context.Background()), nil)
+			same(t, "its wait for a turn", time.Since(began), 0)
 			pool.Wait()
 			return nil
 		}))
