@@ -50,6 +50,17 @@ def expect_no_advice(scene: Scene, message: str) -> None:
     check(not read_save(0), "the position was saved")
 
 
+@rule(58, ini=INI)
+def localhost_and_its_address_are_one_gateway(scene: Scene) -> None:
+    events, _ = prepare(scene)
+    origin = scene.proxy.origin
+    other = origin.replace("localhost", "127.0.0.1") if "localhost" in origin else origin.replace("127.0.0.1", "localhost")
+    check(other != origin, f"{origin} has neither name")
+    treat_appends(scene, hang_up)
+    start_copy(events, scene.open(other, "copies")).run.result()
+    same(list_methods(scene), ["POST", "GET", "POST"], "the requests for the output")
+
+
 @rule(58, ini=INI, seconds=8)
 def it_retries_beyond_the_default_timeout_and_warns_through_the_consumer(scene: Scene) -> None:
     events, copies = prepare(scene)
