@@ -55,6 +55,7 @@ BAD_ORDERS = {
     b"no JSON": "JSONDecodeError",
     b"\xff": "UnicodeDecodeError",
     b"[]": "TypeError",
+    b"[" * 300_000: "RecursionError",
     b'{"id":"no customer"}': "KeyError",
     b'{"id":"long key","customer":"%s"}' % (b"7" * 2000): "ValueError",
 }
