@@ -45,14 +45,15 @@ func (w *appendWarner) noteRecovery(name string) {
 }
 
 // append sends records. Only with mayRepeat can it store them twice.
-func (g *gateway) append(ctx context.Context, r request, mayRepeat bool) (*answer, *Error) {
+func (g *gateway) append(ctx context.Context, r request, mayRepeat bool) (a *answer, err *Error) {
+	defer func() { noteExcuse(ctx, g.endpoint, err) }()
 	owner := findCall(ctx, g.endpoint)
 	if owner == nil {
 		return g.call(ctx, r)
 	}
 	r.silence = silenceTimeout
 	owned := ownedAppend{wait: owner.beginWait(ctx), gateway: g, request: r, mayRepeat: mayRepeat}
-	a, err := owned.insist()
+	a, err = owned.insist()
 	if err != nil && owned.unknownTries > 0 {
 		err = explainUnknown(err)
 	}

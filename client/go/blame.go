@@ -6,6 +6,8 @@
 package logbroker
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -43,6 +45,17 @@ func findExcuse(causes []error) *Error {
 		}
 	}
 	return nil
+}
+
+// noteExcuse notes the error of any append, because the function may return only its text. A 409 is an ordinary answer to
+// WithExpect, and a cancellation may follow from a bad record, as in an errgroup.
+func noteExcuse(ctx context.Context, e *endpoint, err *Error) {
+	if err == nil || err.mayBlameRecord() || err.Status == http.StatusConflict || errors.Is(err, context.Canceled) {
+		return
+	}
+	if c, ok := ctx.Value(callKey{}).(*call); ok && e.sharesGateway(c.consumer.gateway.endpoint) {
+		c.excuse.Store(err)
+	}
 }
 
 func (e *Error) mayBlameRecord() bool {

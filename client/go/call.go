@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -32,6 +33,8 @@ type call struct {
 	context.Context // It has the values of stop, but never ends.
 	stop            context.Context
 	consumer        *Consumer
+
+	excuse atomic.Pointer[Error] // an append's error that no record can have caused
 
 	mu      sync.Mutex
 	ended   bool

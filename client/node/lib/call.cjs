@@ -6,8 +6,9 @@
 "use strict";
 const { AsyncLocalStorage } = process.getBuiltinModule("node:async_hooks");
 const { announceRepeat } = require("./advice.cjs");
+const { isRecordGood } = require("./blame.cjs");
 const { poll } = require("./clock.cjs");
-const { LogbrokerError, MAY_BE_STORED, OutcomeUnknown, Unavailable } = require("./errors.cjs");
+const { LogbrokerError, MAY_BE_STORED, OutcomeUnknown, Refused, Unavailable } = require("./errors.cjs");
 const { FIRST_PAUSE_MS, lengthenPause } = require("./outage.cjs");
 const { Patience } = require("./patience.cjs");
 
@@ -37,6 +38,18 @@ function findCall(options) {
 	return call?.isOpen && options?.timeout === undefined && !options?.signal ? call : undefined;
 }
 
+/**
+ * Notes the error of any append, and returns it. The function may throw another error that has only its text.
+ * A 409 is left out, because it is an ordinary answer to `expect`.
+ * @param {Gateway} gateway @param {unknown} error
+ */
+function noteFailure(gateway, error) {
+	const call = context.getStore();
+	const isConflict = error instanceof Refused && error.status === 409;
+	if (call?.shares(gateway) && isRecordGood(error) && !isConflict) call.excuse = error;
+	return error;
+}
+
 /** @param {(text: string) => Promise<void>} warn @returns {typeof warn} */
 const keepOutsideCalls = (warn) => (text) => context.run(undefined, warn, text);
 
@@ -60,6 +73,8 @@ class Call {
 	isAbandoned = false;
 	/** @type {unknown} An append's error that forbids the save. The consumer has warned of it. */
 	failure;
+	/** @type {unknown} An append's error that no record can have caused. */
+	excuse;
 
 	/** @param {Owner} owner */
 	constructor(owner) {
@@ -191,3 +206,4 @@ class Call {
 exports.Call = Call;
 exports.findCall = findCall;
 exports.keepOutsideCalls = keepOutsideCalls;
+exports.noteFailure = noteFailure;

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
+from ._advice import spares_record
 from ._answer import Answer
 from ._backlog import STALL_SECONDS
 from ._errors import Error, OutcomeUnknown, Refused, TimedOut, Unavailable
@@ -36,6 +37,7 @@ class Owner:
         self.is_stopped = waiter.is_stopped
         self.has_until = has_until
         self.loop_thread = threading.get_ident() if isinstance(waiter, AsyncWaiter) else None
+        self.has_tasks = False  # The function has left a task running.
         self.best_effort: set[Gateway] = set()  # The program handles the errors of its unfinished appends to these topics.
 
 
@@ -44,6 +46,8 @@ class Call:
 
     is_running = True
     failure: Exception | None = None  # It forbids the save, even if the function catches it.
+    excuse: Error | None = None  # An append's error that no record can have caused.
+    was_cancelled = False  # The program has interrupted an append, as asyncio.timeout does.
     last_success = -math.inf  # the time of the last stored append
     grace: Stopwatch | None = None  # After stop, all appends that have met an error share it.
     appends: Appends | None = None
@@ -58,6 +62,16 @@ def find_call(gateway: Gateway, timeout: float | None, is_blocking: bool) -> Cal
     if not call or not call.is_running or not isinstance(timeout, DefaultTimeout) or gateway.address != call.owner.gateway.address:
         return None
     return None if is_blocking and call.owner.loop_thread == threading.get_ident() else call
+
+
+def note_failure(gateway: Gateway, error: BaseException) -> None:
+    """Note the error of any append, because the function may raise another. A 409 is an ordinary answer to `expect`."""
+    if not (call := current_call.get()) or gateway.address != call.owner.gateway.address:
+        return
+    if not isinstance(error, Error):
+        call.was_cancelled = True
+    elif spares_record(error) and not (isinstance(error, Refused) and error.status == 409):
+        call.excuse = error
 
 
 class Patience:

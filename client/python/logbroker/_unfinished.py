@@ -14,6 +14,8 @@ from ._errors import Error
 from ._gateway import Gateway, current_call
 from ._results import WrongResult
 
+TASK_TURNS = 5  # A task begins one turn of the event loop after the task that has made it.
+
 Work = Coroutine[Any, Any, Any]
 
 
@@ -81,6 +83,20 @@ class Appends:
             for work in forgotten:
                 work.close()
             raise WrongResult("the function has called an append without await, so its records are not stored")
+
+
+async def let_tasks_begin(call: Call) -> None:
+    """Run the tasks that the function has left, and those that they start, up to their first real wait."""
+    me = asyncio.current_task()
+    for _ in range(TASK_TURNS):
+        if not any(task is not me and _is_of(task, call) for task in asyncio.all_tasks()):
+            return
+        call.owner.has_tasks = True
+        await asyncio.sleep(0)
+
+
+def _is_of(task: asyncio.Task[Any], call: Call) -> bool:
+    return task.get_context().get(current_call) is call
 
 
 def watch_append[F: Callable[..., Work]](append: F) -> F:

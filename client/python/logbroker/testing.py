@@ -67,6 +67,8 @@ def broker(*topics: str, json: bool = False) -> Generator[Broker]:
     """
     if not (program := shutil.which("logsupervisor", path=os.pathsep.join([*os.get_exec_path(), "/usr/local/sbin", "/usr/sbin"]))):
         raise Error(_MISSING)
+    if not all(isinstance(topic, str) for topic in topics):
+        raise TypeError('give each topic as an argument of its own, as in broker("raw=4", "dead")')
     topics = topics or ("events",)
     command = [program, "--dev", "--attached", "--gateway", "127.0.0.1:0", *(["--json"] if json else []), "--", *topics]
     pipe = subprocess.PIPE

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"time"
 
 	"logbroker"
 )
@@ -21,6 +22,21 @@ func newRing(member error) error {
 	r := ring{nil, nil, member}
 	r[0], r[1] = r, r
 	return r
+}
+
+func TestAnErrorWithOnlyTheTextOfAnAppendGetsAStepOnlyIfTheRecordCanCauseIt(t *testing.T) {
+	for status, wantsStep := range map[string]bool{"404": false, "502": false, "400": true, "409": true} {
+		inPipeline(t, status, func(t *testing.T, p *pipeline, run launcher) {
+			err := run(func(ctx context.Context) error {
+				limited, cancel := context.WithTimeout(ctx, time.Hour)
+				defer cancel()
+				return fmt.Errorf("store: %v", p.append(limited))
+			})
+			if err == nil || (p.warnings.count("logbroker seek") > 0) != wantsStep {
+				t.Errorf("after %s, the run returned %v; a step is wanted: %v", status, err, wantsStep)
+			}
+		})
+	}
 }
 
 func TestOnlyAFailureThatTheRecordCanCauseGetsAStep(t *testing.T) {

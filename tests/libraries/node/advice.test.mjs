@@ -40,6 +40,14 @@ for (const [name, [error, advice]] of Object.entries(errors)) {
 	});
 }
 
+for (const [status, advice] of [[404, AGAIN], ["lost", AGAIN], [400, SEEK], [409, SEEK]]) {
+	test(`an error with only the text of the answer ${status} gives ${advice === SEEK ? "a" : "no"} seek`, async (t) => {
+		const scene = await makeScene(t, [status]);
+		await scene.start(() => scene.out.append("a", patient).catch(({ message }) => Promise.reject(new Error(message))));
+		assert.match(scene.warnings.join("\n"), advice);
+	});
+}
+
 test("a batch with good records gets no advice to lower its limit to 1", async (t) => {
 	const scene = await makeScene(t, ["ok"], { end: 3 });
 	await scene.start(() => Promise.reject(new Unavailable("down")), { method: "runBatches" });

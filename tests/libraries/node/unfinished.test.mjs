@@ -18,6 +18,12 @@ const forgetters = {
 	"forEach with an async callback"(out, batch) {
 		[...batch].forEach(async ({ data }) => await out.append(data));
 	},
+	"a helper that awaits others before its append"(out, batch) {
+		[...batch].forEach(async ({ data }) => {
+			for (let step = 0; step < 20; step++) await step;
+			await out.append(data);
+		});
+	},
 	"an async function that is not awaited"(out, batch) {
 		(async () => {
 			for (const { data } of batch) await out.appendMany([data]);
@@ -29,6 +35,15 @@ const forgetters = {
 const startProgram = (t, scene, url, work) => start(t, scene.url, `const out = new Topic("${url}");
 	const consumer = topic.consumer("${scene.directory}", { until: "now" });
 	console.log(await consumer.runBatches((batch) => ${work}).then(() => "ended", ({ name }) => name));`).ended;
+
+test("run also waits for an append that begins a few promises after the function's end", async (t) => {
+	const scene = await makeScene(t, ["down"]);
+	scene.start((record) => forgetters["a helper that awaits others before its append"](scene.out, [record]));
+	await scene.see();
+	assert.equal(scene.isSaved(), false);
+	scene.post = ["ok"];
+	assert.equal(await scene.ended, "ended");
+});
 
 for (const [name, forget] of Object.entries(forgetters)) {
 	const work = `({ ${forget} })["${name}"](out, batch)`;

@@ -402,6 +402,40 @@ def test_only_an_error_that_the_record_can_cause_gets_the_advice_to_skip() -> No
     """)
 
 
+def test_an_error_that_hides_that_of_an_append_gets_advice_only_if_the_record_can_cause_it() -> None:
+    run("""
+        async def work():
+            with contextlib.suppress(logbroker.Error):
+                await job.append(timeout=1e6)
+            raise RuntimeError
+        for status, is_good in (404, True), (502, True), (400, False), (409, False):
+            for job in each_job(limit=None):
+                script(status)
+                fail(RuntimeError, job.run, work)
+                assert has_no_advice() if is_good else count_warnings("logbroker seek") == 1, (status, warnings)
+    """)
+
+
+def test_a_timeout_around_an_append_gets_no_advice_but_a_bad_record_beside_an_append_does() -> None:
+    run("""
+        async def time_out():
+            async with asyncio.timeout(0.05):
+                await job.append()
+        async def fail_beside():
+            async with asyncio.TaskGroup() as group:
+                group.create_task(job.append())
+                await asyncio.sleep(0.05)
+                raise ValueError
+        script(rest=503)
+        job = Job(limit=None)
+        fail(TimeoutError, job.run, time_out)
+        assert has_no_advice(), warnings
+        job = Job(limit=None)
+        fail(ExceptionGroup, job.run, fail_beside)
+        assert count_warnings("logbroker seek") == 1, warnings
+    """)
+
+
 def test_too_many_bytes_for_one_call_get_the_advice_to_append_slices() -> None:
     run("""
         for job in each_job(limit=None):

@@ -32,6 +32,7 @@ def test_the_broker_ends_when_its_test_is_killed() -> None:
 def test_a_failed_start_has_the_brokers_message() -> None:
     run("""
         assert "the number of partitions must be" in str(fail(logbroker.Error, logbroker.testing.broker("raw=0").__enter__))
+        assert "an argument of its own" in str(fail(TypeError, logbroker.testing.broker(["raw"]).__enter__))
     """)
 
 

@@ -8,10 +8,14 @@ def test_the_consumer_waits_through_an_outage_for_an_append_in_a_task() -> None:
         async def append_twice():
             await job.out.append("x")
             await job.out.append_many(["y"])
+        async def append_nested():
+            await asyncio.gather(append_twice(), append_twice())
         for limit, start, stored in [
             (None, lambda: asyncio.create_task(job.out.append("x")), 3),
             (None, lambda: asyncio.gather(job.out.append_many(["x"]), job.out.append_batch(["y"])), 6),
             (500, lambda: asyncio.create_task(append_twice()), 2),
+            (500, lambda: asyncio.create_task(append_nested()), 4),
+            (None, lambda: asyncio.create_task(append_nested()), 12),
         ]:
             async def work():
                 start()
