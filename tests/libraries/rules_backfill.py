@@ -205,6 +205,17 @@ def after_seek_an_earlier_period_runs_and_lowers_the_note(scene: Scene) -> None:
         backfill.is_refused(MONDAY, since=SUNDAY)
 
 
+@rule(57, seconds=5)
+def a_closed_partition_keeps_the_note_from_being_lowered(scene: Scene) -> None:
+    fill(scene)
+    backfill = Consumer(scene.topic, DIRECTORY)
+    backfill.gets(RECORDS, since=TUESDAY)
+    backfill.seek("events/0")
+    scene.close_partition(1)
+    Job(scene.topic, share=[0, 2], since=MONDAY, until="now").run.fails("Unavailable")
+    backfill.has_note(NOTES[TUESDAY])
+
+
 @rule(57)
 def shares_that_start_together_after_seek_both_run(scene: Scene) -> None:
     fill(scene)

@@ -511,7 +511,7 @@ func TestADetachedProducerKeepsItsFiveSeconds(t *testing.T) {
 	}
 }
 
-// An open request stops a fake clock, so the next two tests take real time.
+// An open request stops a fake clock, so the next tests take real time.
 func TestAnAppendWaitsForASlowAnswer(t *testing.T) {
 	t.Parallel()
 	p := &pipeline{directory: t.TempDir()}
@@ -523,6 +523,34 @@ func TestAnAppendWaitsForASlowAnswer(t *testing.T) {
 	p.out = open(outURL(p.url), quiet)
 	succeed(t, p.run(false, p.append))
 	same(t, "requests", p.requests(), "POST")
+}
+
+func TestAfterAStopAnAppendWaitsWhileOthersSucceed(t *testing.T) {
+	t.Parallel()
+	p, released := &pipeline{directory: t.TempDir()}, make(chan struct{})
+	p.set("204")
+	p.url = listen(t, route(newSource(1), func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("key") {
+			<-released
+		}
+		p.serve(w, r)
+	}))
+	p.out = open(outURL(p.url), quiet)
+	succeed(t, p.run(false, func(ctx context.Context) error {
+		p.stop()
+		var others sync.WaitGroup
+		defer others.Wait()
+		others.Go(func() {
+			defer close(released)
+			for range 65 {
+				time.Sleep(100 * time.Millisecond)
+				same(t, "another append", p.append(ctx), nil)
+			}
+		})
+		_, err := p.out.Append(ctx, record, logbroker.WithKey([]byte("slow")))
+		return err
+	}))
+	same(t, "the save", saved(p.directory), 1)
 }
 
 func TestAStopInterruptsAnOpenRequestAndTheWaitForATurn(t *testing.T) {

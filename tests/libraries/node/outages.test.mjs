@@ -290,6 +290,22 @@ test("with until, an append waits for as long as others succeed", async (t) => {
 	assert.deepEqual([await scene.ended, scene.isSaved()], ["ended", true]);
 });
 
+test("with until, a flush waits while acknowledgements arrive", async (t) => {
+	const held = [], scene = await makeScene(t, [(response) => held.push(response)]), producer = scene.out.producer();
+	scene.start(async () => {
+		await producer.send("a");
+		await scene.see();
+		await producer.send("b");
+		await producer.flush();
+	}, { until: "now" });
+	for (let i = 0; i < 2; i++) {
+		await scene.see(i + 1);
+		await pass(18_000);
+		succeed(held[i]);
+	}
+	assert.deepEqual([await scene.ended, scene.isSaved()], ["ended", true]);
+});
+
 test("the time in which the program was frozen does not count", async (t) => {
 	const scene = await makeScene(t, ["down"]);
 	scene.start(() => scene.out.append("a"), { until: "now" });

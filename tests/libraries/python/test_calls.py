@@ -69,6 +69,15 @@ def script(*steps, rest="pass"):
     Proxy.script, Proxy.rest = deque(steps), rest
     Proxy.seen.clear()
 
+def take(seconds):
+    '''Return a step that answers slowly. The short sleeps let a waiting call see each second.'''
+    def step():
+        for _ in range(seconds):
+            now[0] += 1
+            time.sleep(0.02)
+        return "pass"
+    return step
+
 def count_stored():
     return logbroker.Topic(url.replace("events", "out")).offsets("now", timeout=60)[0]
 
@@ -306,6 +315,34 @@ def test_after_stop_a_slow_function_finishes_and_is_saved() -> None:
         for job in each_job():
             job.run(work)
             assert job.outcome() == (1, 20, "")
+    """)
+
+
+def test_after_stop_an_append_waits_for_its_turn_while_others_succeed() -> None:
+    run("""
+        set_everywhere("CONNECTIONS", 1)
+        async def work():
+            job.consumer.stop()
+            await asyncio.gather(*(job.append() for _ in range(20)))
+        job = Job()
+        script(rest=take(1))
+        job.run(work)
+        assert job.outcome() == (1, 20, "")
+    """)
+
+
+def test_with_until_a_flush_waits_while_acknowledgements_arrive() -> None:
+    run("""
+        async def work():
+            producer.send("x")
+            wait_until(lambda: Proxy.seen)
+            producer.send("y")
+            producer.flush()
+        job = Job(logbroker.Topic, until="now")
+        producer = job.out.producer()
+        script(rest=take(22))
+        job.run(work, stops=False)
+        assert len(Proxy.seen) == 2 and job.outcome() == (1, 2, "")
     """)
 
 
