@@ -36,6 +36,12 @@ buffer_fits(size_t bytes)
 	return may_grow(0, bytes);
 }
 
+bool
+buffer_is_ample(void)
+{
+	return used_bytes < site.rules->buffer_bytes / 4;
+}
+
 static void
 count_bytes(int64_t *counter, size_t from, size_t to)
 {

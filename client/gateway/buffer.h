@@ -21,6 +21,9 @@ struct buffer {
 /* Would the budget allow a new buffer of that size? */
 bool buffer_fits(size_t bytes);
 
+/* Is less than a quarter of the budget in use? Only then may a page grow beyond its usual size. */
+bool buffer_is_ample(void);
+
 /* Both return false if the budget or the memory is used up. */
 bool buffer_reserve(struct buffer *buffer, size_t capacity);
 bool buffer_append(struct buffer *buffer, const void *bytes, size_t size);

@@ -39,6 +39,11 @@ static const struct request_row {
 	{ "records?limit=-1", 400, false, "limit: must be a number" },
 	{ "records?limit=", 400, false, "limit: must be a number" },
 	{ "records?limit=1&until=now", 400, false, "limit cannot be combined" },
+	{ "records?limit=5&max_bytes=1", 200, false, "a0\n" },
+	{ "records?limit=5&max_bytes=8388608", 200, true, "a0\na1\na2\nc0\nc1\n" },
+	{ "records?limit=1&max_bytes=8388609", 400, false, "max_bytes: must be a number of bytes" },
+	{ "records?limit=1&max_bytes=0", 400, false, "max_bytes: must be a number of bytes" },
+	{ "records?max_bytes=9", 400, false, "add limit" },
 	{ "records?limit=0&live=sse", 400, false, "limit cannot be combined" },
 };
 
@@ -156,6 +161,71 @@ START_TEST(records_that_are_larger_than_expected_still_fill_the_limit)
 }
 END_TEST
 
+START_TEST(max_bytes_lets_large_records_reach_the_limit)
+{
+	enum { BYTES = 50000, RECORDS = 500 };
+	size_t total = 0;
+
+	start_empty(&three);
+	for (int i = 0; i < RECORDS; i++)
+		append_text(i % 3, make_record('x', BYTES - 1));
+	ck_assert_uint_le(strlen(read_topic("limit=500", 200)), MIB);
+	read_topic("limit=0", 200);
+	for (int i = 0; i < 3; i++) {
+		total += strlen(read_further("limit=500&max_bytes=8388608&live=long-poll", 200));
+		ck_assert_uint_le(web.body.length, 8UL * MIB);
+	}
+	ck_assert_uint_eq(total, (size_t)RECORDS * BYTES);
+	end_test();
+}
+END_TEST
+
+static double
+count_fetched_bytes(void)
+{
+	return broker_metric(&broker, "logbroker_fetched_bytes_total", NULL);
+}
+
+/* Each page checks the last record of each partition. */
+START_TEST(only_the_header_of_a_large_record_is_fetched_to_check_it)
+{
+	enum { BYTES = 200 * KIB };
+	double before;
+
+	start_empty(&three);
+	for (int i = 0; i < 3; i++)
+		append_text(i, make_record('x', BYTES));
+	read_topic("limit=3", 200);
+	before = count_fetched_bytes();
+	read_further("", 200);
+	read_further("limit=1", 200);
+	ck_assert_double_lt(count_fetched_bytes() - before, BYTES);
+	end_test();
+}
+END_TEST
+
+/* The rows are a replaced record of the same size, a damaged CRC, and damaged data. */
+START_TEST(a_large_record_of_another_log_is_refused_but_a_damaged_one_is_not)
+{
+	enum { BYTES = 200 * KIB };
+
+	start_empty(&three);
+	append_text(0, make_record('x', BYTES));
+	read_topic("limit=1", 200);
+	if (_i == 0) {
+		restart_after("rm -r data/*");
+		append_text(0, make_record('y', BYTES));
+	} else {
+		admin_run(&broker, format_text("printf AAAA | dd of=$(echo data/t-0/*.log) bs=1 seek=%d conv=notrunc status=none",
+		    _i == 1 ? 4 : 100));
+	}
+	append_text(0, "next");
+	read_further("limit=0", _i == 0 ? 409 : 200);
+	expect_text(read_further("limit=1", _i == 0 ? 409 : 200), _i == 0 ? "another record" : "next");
+	end_test();
+}
+END_TEST
+
 START_TEST(a_waiting_read_takes_only_its_limit)
 {
 	start_filled(&three);
@@ -234,6 +304,9 @@ main(void)
 	tcase_add_test(limit, a_read_asks_only_the_partitions_that_it_needs);
 	tcase_add_test(limit, a_record_after_many_empty_partitions_is_found);
 	tcase_add_test(limit, records_that_are_larger_than_expected_still_fill_the_limit);
+	tcase_add_test(limit, max_bytes_lets_large_records_reach_the_limit);
+	tcase_add_test(limit, only_the_header_of_a_large_record_is_fetched_to_check_it);
+	tcase_add_loop_test(limit, a_large_record_of_another_log_is_refused_but_a_damaged_one_is_not, 0, 3);
 	tcase_add_test(limit, a_waiting_read_takes_only_its_limit);
 	tcase_add_test(limit, a_different_log_is_refused_before_its_records_are_sent);
 	tcase_add_loop_test(limit, a_gap_is_reported_once, 0, 2);

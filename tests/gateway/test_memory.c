@@ -1,6 +1,7 @@
 /* The gateway stays within 256 MiB and serves small requests, whatever its other clients do. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -236,6 +237,48 @@ START_TEST(a_large_body_after_many_small_ones_stays_within_the_budget)
 }
 END_TEST
 
+/* All ask before any reads its answer: at once in the first round, and one after another in the second. */
+START_TEST(readers_of_large_pages_stay_within_the_budget_and_each_gets_records)
+{
+	enum { READERS = 200, ROUNDS = 2, RECORDS = 400, RECORD_BYTES = 50000, BUDGET_KIB = 64 * KIB };
+	static struct web readers[READERS];
+	static int64_t offsets[READERS];
+	int fd = open_with_small_budget();
+	size_t largest = 0;
+	char line[WEB_TEXT_BYTES];
+	long before_kib;
+
+	for (int i = 0; i < RECORDS; i++)
+		ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_WRITTEN, filler, RECORD_BYTES, NULL), WIRE_OK);
+	web_expect_answer("HEAD /topics/t/0", NULL, NULL, 200, NULL);
+	gateway = broker_gateway(&broker);
+	before_kib = broker_rss_kib(gateway);
+	for (int round = 0; round < ROUNDS; round++) {
+		for (int i = 0; i < READERS; i++) {
+			snprintf(line, sizeof(line), "GET /topics/t/0?framing=none&limit=500&max_bytes=8388608&offset=%d",
+			    (int)offsets[i]);
+			readers[i] = web_open();
+			web_send(&readers[i], line, NULL, NULL, 0);
+			if (round > 0)
+				web_require_input(&readers[i]);
+		}
+		for (int i = 0; i < READERS; i++) {
+			web_require_input(&readers[i]);
+			web_expect(&readers[i], 200, NULL);
+			ck_assert_int_gt(web_number(&readers[i], "Stream-Next-Offset"), offsets[i]);
+			offsets[i] = web_number(&readers[i], "Stream-Next-Offset");
+			largest = MAX(largest, readers[i].body.length);
+			web_close(&readers[i]);
+		}
+	}
+	ck_assert_uint_gt(largest, 7UL * MIB);
+	if (!broker_is_asan())
+		ck_assert_int_lt(session_read_peak_kib(gateway) - before_kib, BUDGET_KIB);
+	clockhold_resume();
+	session_close(fd);
+}
+END_TEST
+
 START_TEST(a_paused_stream_goes_on_without_a_gap)
 {
 	enum { RECORDS = 40 };
@@ -348,6 +391,7 @@ main(void)
 	tcase_add_loop_test(memory, others_are_served_beside_half_sent_bodies_and_stalled_readers, 0, unit_sample() > 1 ? 1 : 2);
 	tcase_add_test(memory, a_large_record_waits_until_stalled_clients_are_disconnected);
 	tcase_add_test(memory, a_large_body_after_many_small_ones_stays_within_the_budget);
+	tcase_add_test(memory, readers_of_large_pages_stay_within_the_budget_and_each_gets_records);
 	tcase_add_test(memory, a_paused_stream_goes_on_without_a_gap);
 	tcase_add_test(memory, followers_at_the_end_share_one_fetch);
 	tcase_add_test(memory, followed_partitions_stay_within_the_budget_and_return_their_memory);
