@@ -20,7 +20,7 @@ EXTRA_DIST += %D%/clients_go.sh %D%/go/go.mod %D%/go/go.sum %D%/go/main.go
 EXTRA_DIST += %D%/clients_node.mjs %D%/clients_node.sh
 EXTRA_DIST += %D%/libraries.sh %D%/libraries/go.mod %D%/libraries/kafka.go %D%/libraries/side.go %D%/libraries/side.mjs \
 	%D%/libraries/side.py %D%/libraries/loop.mjs %D%/libraries/loop.py %D%/libraries/loop_load.py
-EXTRA_DIST += %D%/pipelines.sh %D%/libraries/pipeline.go
+EXTRA_DIST += %D%/calls.sh %D%/pipelines.sh %D%/libraries/pipeline.go
 EXTRA_DIST += %D%/producers.sh %D%/producers/go.mod %D%/producers/producer.go %D%/producers/producer.mjs %D%/producers/producer.py
 EXTRA_DIST += %D%/loader.py %D%/loader.sh %D%/relay.py
 EXTRA_DIST += %D%/day.sh %D%/delivery.sh %D%/durable.sh %D%/linger.sh %D%/readers/go.mod %D%/readers/reader.go \

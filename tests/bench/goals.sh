@@ -4,6 +4,8 @@
 # shellcheck disable=SC2317 # run_rows and alternate call the functions
 # shellcheck source=tests/bench/broker.sh
 . "$(dirname "$0")/broker.sh"
+# shellcheck source=tests/bench/calls.sh
+. "$(dirname "$0")/calls.sh"
 # shellcheck source=tests/bench/clients_python.sh
 . "$(dirname "$0")/clients_python.sh"
 # shellcheck source=tests/bench/clients_go.sh

@@ -13,6 +13,8 @@ export LC_ALL=C
 rounds=${BENCH_ROUNDS:-5}
 seconds=${BENCH_SECONDS:-3}
 long_seconds=${BENCH_LONG:-40}
+# shellcheck disable=SC2034 # for the rows with Kafka, which looks a quarter slower after only 30 s
+warmup_s=${BENCH_WARMUP:-120}
 read -r ms long_ms < <(awk -v short="$seconds" -v long="$long_seconds" 'BEGIN { printf "%d %d\n", short * 1000, long * 1000 }')
 build=$(realpath "${BENCH_BUILD:-.}")
 before_build=${BENCH_BEFORE:+$(realpath -m "$BENCH_BEFORE")}

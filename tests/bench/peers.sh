@@ -12,7 +12,6 @@
 . "$(dirname "$0")/placement.sh"
 
 kafka_load=$(realpath "$(dirname "$0")/KafkaLoad.java")
-warmup_s=${BENCH_WARMUP:-30}
 
 start_java_client() {
 	coproc java_client { exec "${kafka_java[@]}" "$kafka_load" "$kafka_servers"; }

@@ -19,7 +19,7 @@ func init() {
 }
 
 var writing = []kgo.Opt{kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(),
-	kgo.ProducerBatchCompression(kgo.NoCompression())}
+	kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(1 << 20)}
 
 func connectKafka(ctx context.Context, options ...kgo.Opt) *kgo.Client {
 	client := must(kgo.NewClient(append(options, kgo.SeedBrokers(address))...))
@@ -40,6 +40,7 @@ func readKafka(ctx context.Context) int {
 
 func produceToKafka(ctx context.Context) int {
 	client := connectKafka(ctx, writing...)
+	keys, values := makePairs()
 	var acknowledged atomic.Int64
 	countRecord := func(_ *kgo.Record, err error) {
 		check(err)

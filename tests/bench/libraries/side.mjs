@@ -5,16 +5,29 @@ import { createRequire } from "node:module";
 import { Topic } from "../../../client/node/index.cjs";
 
 const { Kafka, logLevel } = createRequire(import.meta.url)("kafkajs"); // Only `require` looks at NODE_PATH.
-const RECORD_BYTES = 100, BATCH_RECORDS = 500;
+const RECORD_BYTES = Number(process.env.RECORD_BYTES ?? 100), BATCH_RECORDS = 500;
 const [work, recordsText, address, name] = process.argv.slice(2);
 const records = Number(recordsText);
 const topic = new Topic(`http://${address}/topics/${name}`);
 const copies = new Topic(`http://${address}/topics/${name}1`);
 const kafka = new Kafka({ brokers: [address], logLevel: logLevel.NOTHING });
-const messages = Array.from({ length: 1000 }, (_, n) => {
+
+/** @typedef {{ key: Buffer, value: Buffer }} Message */
+
+const makeMessages = () => Array.from({ length: Math.min(records, 1000) }, (_, n) => {
 	const user = `user${String(n).padStart(3, "0")}`;
-	return { key: Buffer.from(user), value: Buffer.from(JSON.stringify({ user, text: "x".repeat(72) })) };
+	return { key: Buffer.from(user), value: Buffer.from(JSON.stringify({ user, text: "x".repeat(RECORD_BYTES - 28) })) };
 });
+
+/** Repeats the messages in parts of at most `limit` records and 5 MB. @param {Message[]} messages @param {number} limit */
+function* slice(messages, limit) {
+	for (let sent = 0; sent < records;) {
+		const first = sent % messages.length;
+		const part = messages.slice(first, first + Math.min(limit, Math.floor(5e6 / RECORD_BYTES), records - sent));
+		sent += part.length;
+		yield part;
+	}
+}
 
 /** @param {number[]} numbers */
 const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
@@ -31,6 +44,13 @@ async function timed(run) {
 
 /** @param {Topic} counted */
 const countStored = async (counted) => sum(Object.values(await counted.offsets({ at: "now" })));
+
+/** Returns the number of records that `write` has stored. @param {(messages: Message[]) => Promise<void>} write */
+async function timeWriter(write) {
+	const messages = makeMessages(), before = await countStored(topic);
+	await timed(() => write(messages));
+	return await countStored(topic) - before;
+}
 
 /** @param {{ data: Buffer }} record */
 const findKey = (record) => record.data.subarray(9, 16);
@@ -103,16 +123,36 @@ const sides = {
 		}));
 		return count;
 	},
-	async producer() {
-		const producer = topic.producer(), before = await countStored(topic);
-		await timed(async () => {
+	async batches() {
+		const consumer = topic.consumer("positions");
+		let size = 0;
+		await timed(() => consumer.runBatches((batch) => {
+			for (const record of batch) size += record.data.length;
+			if (size >= records * RECORD_BYTES) consumer.stop();
+		}));
+		return size / RECORD_BYTES;
+	},
+	append() {
+		return timeWriter(async (messages) => {
+			for (const [{ key, value }] of slice(messages, 1)) await topic.append(value, { key });
+		});
+	},
+	append_many() {
+		return timeWriter(async (messages) => {
+			for (const part of slice(messages, BATCH_RECORDS)) {
+				await topic.appendMany(part.map(({ value }) => value), { keys: part.map(({ key }) => key) });
+			}
+		});
+	},
+	producer() {
+		const producer = topic.producer();
+		return timeWriter(async (messages) => {
 			for (let sent = 0; sent < records; sent++) {
 				const { key, value } = messages[sent % messages.length];
 				await producer.send(value, { key });
 			}
 			await producer.flush();
 		});
-		return await countStored(topic) - before;
 	},
 	batches_append() {
 		return copy("runBatches", (batch) =>
@@ -140,12 +180,10 @@ const sides = {
 		return size / RECORD_BYTES;
 	},
 	async kafka_producer() {
-		const producer = kafka.producer(), before = await countInKafka(name);
+		const producer = kafka.producer(), messages = makeMessages(), before = await countInKafka(name);
 		await producer.connect();
 		await timed(async () => {
-			for (let sent = 0; sent < records; sent += messages.length) {
-				await producer.send({ topic: name, acks: 1, messages: messages.slice(0, records - sent) });
-			}
+			for (const part of slice(messages, 1000)) await producer.send({ topic: name, acks: 1, messages: part });
 		});
 		return await countInKafka(name) - before;
 	},

@@ -1,10 +1,11 @@
-"""One side of a row of libraries.sh: side.py WORK RECORDS ADDRESS TOPIC [RECORD_BYTES [PARTITIONS]].
+"""One side of a row of libraries.sh: side.py WORK RECORDS ADDRESS TOPIC [PARTITIONS [KEY=VALUE]].
 
-The sides of pipelines.sh copy the records with their keys from TOPIC to TOPIC1. Only fill and kafka_fill take the last arguments.
+The sides of pipelines.sh copy the records with their keys from TOPIC to TOPIC1. Only kafka_fill takes the last arguments.
 """
 
 import contextlib
 import itertools
+import os
 import sys
 import time
 import uuid
@@ -19,12 +20,21 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "client/python"))
 
 import logbroker  # noqa: E402
 
-RECORD_BYTES, PARTITIONS, BATCH_RECORDS = 100, 8, 500
+RECORD_BYTES, BATCH_RECORDS = int(os.environ.get("RECORD_BYTES", 100)), 500
+CALL_RECORDS = min(BATCH_RECORDS, 5_000_000 // RECORD_BYTES)  # in one append_many
 KEY = slice(9, 16)  # the place of the key in a record
-PAIRS = [(b"user%03d" % n, b'{"user":"user%03d","text":"%s"}' % (n, b"x" * 72)) for n in range(1000)]
 work, records, address, name = sys.argv[1], int(sys.argv[2]), sys.argv[3], sys.argv[4]
 topic = logbroker.Topic(f"http://{address}/topics/{name}")
 copies = logbroker.Topic(f"http://{address}/topics/{name}1")
+
+
+def make_pairs() -> list[tuple[bytes, bytes]]:
+    text = b"x" * (RECORD_BYTES - 28)
+    return [(b"user%03d" % n, b'{"user":"user%03d","text":"%s"}' % (n, text)) for n in range(min(records, 1000))]
+
+
+def repeat_pairs() -> Iterator[tuple[bytes, bytes]]:
+    return itertools.islice(itertools.cycle(make_pairs()), records)
 
 
 @contextlib.contextmanager
@@ -71,24 +81,34 @@ def consume() -> float:
     return count
 
 
-def produce() -> float:
-    producer, before = topic.producer(), sum(topic.offsets("now").values())
+def consume_batches() -> float:
+    consumer, size = topic.consumer("positions"), 0
+
+    def measure_batch(batch: list[logbroker.Record]) -> None:
+        nonlocal size
+        for record in batch:
+            size += len(record.data)
+        if size >= records * RECORD_BYTES:
+            consumer.stop()
+
     with timed():
-        for key, record in itertools.islice(itertools.cycle(PAIRS), records):
-            producer.send(record, key=key)
-        producer.flush()
+        consumer.run_batches(measure_batch)
+    return size / RECORD_BYTES
+
+
+def write() -> float:
+    pairs, before = repeat_pairs(), sum(topic.offsets("now").values())
+    with timed(), topic.producer() as producer:
+        if work == "producer":
+            for key, record in pairs:
+                producer.send(record, key=key)
+        elif work == "append":
+            for key, record in pairs:
+                topic.append(record, key=key)
+        else:
+            for part in itertools.batched(pairs, CALL_RECORDS, strict=False):
+                topic.append_many([record for _, record in part], keys=[key for key, _ in part], timeout=60)
     return sum(topic.offsets("now").values()) - before
-
-
-def list_sized_pairs() -> Iterator[tuple[bytes, bytes]]:
-    pairs = [(key, record.ljust(int(sys.argv[5]))) for key, record in PAIRS]
-    return itertools.islice(itertools.cycle(pairs), records)
-
-
-def fill() -> float:
-    for pairs in itertools.batched(list_sized_pairs(), BATCH_RECORDS, strict=False):
-        topic.append_many([record for _, record in pairs], keys=[key for key, _ in pairs], timeout=None)
-    return sum(topic.offsets("now").values())
 
 
 def copy() -> float:
@@ -142,24 +162,29 @@ def count_in_kafka(consumer: kafka.Consumer, name: str = name) -> int:
 def read_kafka() -> float:
     consumer, size = connect_kafka(), 0
     count_in_kafka(consumer)  # This connects to the leader.
+    starts = list_starts(consumer, name)
     with timed():
-        consumer.assign([kafka.TopicPartition(name, n, 0) for n in range(PARTITIONS)])
+        consumer.assign(starts)
         while (left := records - size // RECORD_BYTES) > 0:
             for message in consumer.consume(min(left, 500)):
                 size += len(message.value())
     return size / RECORD_BYTES
 
 
+def connect_producer(settings: dict[str, object]) -> kafka.Producer:
+    return kafka.Producer({"bootstrap.servers": address, "acks": 1, "message.max.bytes": 1 << 20, **settings})
+
+
 def produce_to_kafka() -> float:
-    producer, consumer = kafka.Producer({"bootstrap.servers": address, "acks": 1}), connect_kafka()
+    producer, consumer, pairs = connect_producer({}), connect_kafka(), make_pairs()
     producer.list_topics(name)
     before = count_in_kafka(consumer)
     with timed():
-        for sent in range(0, records, len(PAIRS)):
+        for sent in range(0, records, len(pairs)):
             producer.poll(0)
-            while len(producer) + len(PAIRS) > 100_000:  # The client raises an error if its queue is full.
+            while len(producer) + len(pairs) > 100_000:  # The client raises an error if its queue is full.
                 producer.poll(0.001)
-            for key, record in PAIRS[:records - sent]:
+            for key, record in pairs[:records - sent]:
                 producer.produce(name, record, key)
         producer.flush()
     return count_in_kafka(consumer) - before
@@ -167,15 +192,16 @@ def produce_to_kafka() -> float:
 
 def connect_keyed_producer() -> kafka.Producer:
     """The other clients have this partitioner by default."""
-    return kafka.Producer({"bootstrap.servers": address, "acks": 1, "partitioner": "murmur2_random", "socket.nagle.disable": True})
+    return connect_producer({"partitioner": "murmur2_random", "socket.nagle.disable": True})
 
 
 def fill_kafka() -> float:
     admin = AdminClient({"bootstrap.servers": address})
-    for creation in admin.create_topics([NewTopic(each, int(sys.argv[6])) for each in (name, f"{name}1")]).values():
+    config = dict(setting.split("=") for setting in sys.argv[6:])
+    for creation in admin.create_topics([NewTopic(each, int(sys.argv[5]), config=config) for each in (name, f"{name}1")]).values():
         creation.result()
     producer = connect_keyed_producer()
-    for pairs in itertools.batched(list_sized_pairs(), 20 * BATCH_RECORDS, strict=False):
+    for pairs in itertools.batched(repeat_pairs(), 20 * BATCH_RECORDS, strict=False):
         for key, record in pairs:
             producer.produce(name, record, key)
         producer.flush()
@@ -199,8 +225,9 @@ def copy_in_kafka() -> float:
     return count_in_kafka(connect_kafka(), output) - before  # The first consumer's requests would wait for its idle fetches.
 
 
-counted = {"follow": follow, "read": read, "consumer": consume, "producer": produce,
-           "fill": fill, "batches_append": copy, "batches_send": copy, "run_append": copy, "run_send": copy,
+counted = {"follow": follow, "read": read, "consumer": consume, "batches": consume_batches,
+           "producer": write, "append": write, "append_many": write,
+           "batches_append": copy, "batches_send": copy, "run_append": copy, "run_send": copy,
            "kafka_read": read_kafka, "kafka_producer": produce_to_kafka,
            "kafka_fill": fill_kafka, "kafka_pipeline": copy_in_kafka}[work]()
 if counted != records:
