@@ -144,7 +144,8 @@ START_TEST(a_page_of_another_origin_may_read_the_count)
 {
 	start_filled(&(struct broker_config){ .gateway = "allow_origin = *\n", .topics = "t = 3\n", .in_memory = true });
 	web_expect_answer("GET /topics/t/records", "Origin: http://example.org\r\n", NULL, 200,
-	    ", Logbroker-Skipped-Offsets, Logbroker-Skipped, Logbroker-Stored, Logbroker-Since, Logbroker-Version\r\n");
+	    ", Logbroker-Skipped-Offsets, Logbroker-Skipped, Logbroker-Stored, Logbroker-Since, Logbroker-Unread, "
+	    "Logbroker-Version\r\n");
 	expect_text(read_topic("on_gap=latest", 400), "skippable, earliest or fail");
 	end_test();
 }

@@ -62,6 +62,19 @@ START_TEST(each_request_gets_its_answer)
 }
 END_TEST
 
+START_TEST(an_answer_counts_only_the_unread_records_that_are_certain)
+{
+	start_filled(&three);
+	read_topic("limit=0", 200);
+	read_further("limit=1&partitions=0", 200);
+	ck_assert_int_eq(web_number(&web, "Logbroker-Unread"), 2);
+	read_further("limit=2", 200);
+	read_further("limit=2", 200);
+	ck_assert_ptr_null(strstr(web.head, "Logbroker-Unread"));
+	end_test();
+}
+END_TEST
+
 START_TEST(ignore_parameters_switches_off_no_known_parameter)
 {
 	start_filled(&(struct broker_config){ .gateway = "ignore_parameters = until on_gap limit reader key_delim\n",
@@ -298,6 +311,7 @@ main(void)
 	TCase *limit = unit_add_case(suite, "limit", 120);
 
 	tcase_add_test(limit, each_request_gets_its_answer);
+	tcase_add_test(limit, an_answer_counts_only_the_unread_records_that_are_certain);
 	tcase_add_test(limit, ignore_parameters_switches_off_no_known_parameter);
 	tcase_add_loop_test(limit, limit_0_gives_a_start_that_later_records_do_not_move, 0, sizeof(starts) / sizeof(starts[0]));
 	tcase_add_test(limit, the_partitions_take_turns);
