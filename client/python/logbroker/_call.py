@@ -11,6 +11,7 @@ from ._answer import Answer
 from ._backlog import STALL_SECONDS
 from ._errors import Error, OutcomeUnknown, Refused, TimedOut, Unavailable
 from ._gateway import FIRST_PAUSE_SECONDS, LAST_PAUSE_SECONDS, Gateway, current_call
+from ._records import Body
 from ._waiting import AsyncWaiter, Stopwatch, Waiter, clock
 
 if TYPE_CHECKING:
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 STOP_SECONDS = 5  # After stop, a reader waits this long for an outage, and then ends without saving.
 RESENDS = 3  # after an unknown outcome
 
-Attempt = Callable[[str, bytes | None, Waiter], Awaitable[Answer]]  # It sends one request in a turn of its topic.
+Attempt = Callable[[str, Body | None, Waiter], Awaitable[Answer]]  # It sends one request in a turn of its topic.
 
 
 class DefaultTimeout(float):
@@ -110,7 +111,7 @@ class PatientAppend:
         self._waiter.interruption = TimedOut  # The gateway then says whether the request may be stored.
         self._unknown_count = 0
 
-    async def run(self, target: str, body: bytes) -> Answer:
+    async def run(self, target: str, body: Body) -> Answer:
         resends = 0 if "&expect=" in target else RESENDS
         pause = FIRST_PAUSE_SECONDS
         error: Error = Unavailable(f"{self._name}: the consumer has given up an earlier append")
@@ -134,7 +135,7 @@ class PatientAppend:
         self._call.failure = self._call.failure or error
         raise error
 
-    async def _try(self, target: str, body: bytes) -> Answer:
+    async def _try(self, target: str, body: Body) -> Answer:
         if self._unknown_count:  # A proxy makes each POST of an outage unknown, which must not use up the tries.
             with contextlib.suppress(Refused):
                 await self._attempt("", None, self._waiter)
