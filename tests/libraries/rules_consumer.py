@@ -71,10 +71,10 @@ def stop_ends_every_wait_within_a_second(scene: Scene) -> None:
 
 
 @rule(43, partitions=2)
-def a_page_has_100_records_and_no_partition_starves(scene: Scene) -> None:
+def a_page_of_a_slow_function_has_100_records_and_no_partition_starves(scene: Scene) -> None:
     for partition in 0, 1:
         scene.fill(make_records(250), partition)
-    catch_up(scene.proxied)
+    catch_up(scene.proxied, pause=0.001)
     check_handled_once(scene)
     *pages, report = [request.query.get("limit") for request in scene.proxy.requests if "/records" in request.target]
     same((set(pages), report), ({"100"}, "0"), "the limits of the pages, and of the last report")
