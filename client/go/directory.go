@@ -21,6 +21,8 @@ const (
 	saveBytes    = 64      // Each save has this size, so that it needs no new space and lies within one sector.
 	lockedByte   = 1 << 30 // On Windows, others cannot read a locked byte. Python locks the same one.
 	repairAdvice = "restore it, or write the next offset into it"
+
+	namePause = time.Millisecond // A replaced file stays replaced, so a later look at its name notices.
 )
 
 var topicText = regexp.MustCompile(`^(\S+)\s+(\d{1,6})$`)
@@ -45,6 +47,7 @@ type partitionFile struct {
 	place     place
 	content   string // of the last save
 	unflushed bool
+	namedAt   time.Time // of the last look at the name
 }
 
 func (d *directory) join(name any) string {
@@ -217,23 +220,45 @@ func (f *partitionFile) noOffset() error {
 
 // check fails unless the name still leads to this file, and the file holds the last save.
 func (f *partitionFile) check() error {
-	var content [saveBytes]byte
-	named, err := os.Stat(f.file.Name())
-	if err == nil {
-		_, err = f.file.ReadAt(content[:], 0)
-	}
-	switch {
-	case err != nil && err != io.EOF && !errors.Is(err, os.ErrNotExist):
+	f.namedAt = time.Now()
+	switch named, err := os.Stat(f.file.Name()); {
+	case err != nil && !errors.Is(err, os.ErrNotExist):
 		return err
-	case err != nil, !os.SameFile(named, f.identity), named.Size() != saveBytes, string(content[:]) != f.content:
-		return fmt.Errorf("%s was changed while this consumer held it; the next start continues from its new content",
-			f.file.Name())
+	case err != nil, !os.SameFile(named, f.identity), named.Size() != saveBytes:
+		return f.changed()
+	}
+	return f.checkContent()
+}
+
+func (f *partitionFile) checkContent() error {
+	var content [saveBytes]byte
+	switch _, err := f.file.ReadAt(content[:], 0); {
+	case err != nil && err != io.EOF:
+		return err
+	case err != nil, string(content[:]) != f.content:
+		return f.changed()
 	}
 	return nil
 }
 
+func (f *partitionFile) changed() error {
+	return fmt.Errorf("%s was changed while this consumer held it; the next start continues from its new content",
+		f.file.Name())
+}
+
 func (f *partitionFile) save(p place) error {
 	if err := f.check(); err != nil {
+		return err
+	}
+	return f.write(p)
+}
+
+// saveQuickly is save, but looks at the name only once in namePause. The caller must call check after the last of these saves.
+func (f *partitionFile) saveQuickly(p place, now time.Time) error {
+	if now.Sub(f.namedAt) >= namePause {
+		return f.save(p)
+	}
+	if err := f.checkContent(); err != nil {
 		return err
 	}
 	return f.write(p)
