@@ -12,7 +12,10 @@ import (
 
 // This file fetches and decodes a Consumer's next page while its function works on a batch.
 
-const aheadTime = time.Second // A slower function gains nothing, and its page would grow old.
+const (
+	aheadTime = time.Second            // A slower function gains nothing, and its page would grow old.
+	briefTime = 100 * time.Microsecond // A quicker function gains less than a second goroutine costs.
+)
 
 // An earlyPage is a fetch that runs on its own goroutine.
 type earlyPage struct {
@@ -30,9 +33,7 @@ type earlyPage struct {
 // The broker takes the request for the consumer's position. So the first batch has none, because a consumer that fails there at
 // each start must not seem to move. Nor has the last batch, because a consumer that hangs there must show a lag.
 func (c *Consumer) askAhead(ctx context.Context, current page, next places, turn int) {
-	lastBegan := c.batchBegan
-	c.batchBegan = time.Now()
-	if c.batchBegan.Sub(lastBegan) >= aheadTime || !current.hasUnread() {
+	if time.Since(c.batchBegan) >= aheadTime || c.batchTime < briefTime || !current.hasUnread() {
 		return
 	}
 	e := &earlyPage{target: c.pageQuery(next, turn), done: make(chan struct{}), pager: c.pager}

@@ -78,10 +78,14 @@ func runPages(t *testing.T, l *pageLog, test func(t *testing.T, consumer *logbro
 	same(t, "warnings of an outage", warnings.count("retrying"), 0)
 }
 
-// runSingles passes the offset of each batch of one record to handle.
+// runSingles passes the offset of each batch of one record to handle. Each batch takes long enough for an early request.
 func runSingles(ctx context.Context, consumer *logbroker.Consumer, handle func(offset int) error) error {
 	return consumer.RunBatches(ctx, 1, func(_ context.Context, batch logbroker.Batch) error {
-		return handle(int(slices.Collect(batch.All())[0].Offset))
+		err := handle(int(slices.Collect(batch.All())[0].Offset))
+		if err == nil {
+			time.Sleep(time.Millisecond)
+		}
+		return err
 	})
 }
 
@@ -165,6 +169,19 @@ func TestTheNextPageIsAskedForEarlyButNotInTheFirstBatchOrTheLast(t *testing.T) 
 	same(t, "the requests", fmt.Sprint(pages.offsets), "[0 1 2 3]")
 }
 
+func TestAFunctionThatTakesNoTimeGetsNoEarlyPage(t *testing.T) {
+	pages := &pageLog{end: 4}
+	runPages(t, pages, func(t *testing.T, consumer *logbroker.Consumer, _ string) {
+		batches := 0
+		succeed(t, consumer.RunBatches(t.Context(), 1, func(context.Context, logbroker.Batch) error {
+			batches++
+			synctest.Wait()
+			same(t, "requests", pages.count(), batches)
+			return nil
+		}))
+	})
+}
+
 func TestASlowFunctionGetsNoOldPage(t *testing.T) {
 	pages := &pageLog{end: 5}
 	runPages(t, pages, func(t *testing.T, consumer *logbroker.Consumer, _ string) {
@@ -246,6 +263,7 @@ func TestAnEarlyPageForOtherPartitionsIsDropped(t *testing.T) {
 		var got []string
 		consumer := must(open(url, quiet).NewConsumer(t.TempDir(), untilNow))
 		succeed(t, consumer.RunBatches(t.Context(), 1, func(_ context.Context, batch logbroker.Batch) error {
+			time.Sleep(time.Millisecond)
 			records.add(0)
 			got = append(got, listPlaces(batch))
 			return nil
