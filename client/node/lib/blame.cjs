@@ -34,14 +34,13 @@ const isRecordGood = (error) => unwrap(error).some((each) => each instanceof Log
 
 /**
  * Adds the way forward if a request was too large, and none of its records is. Returns any other error unchanged.
- * @param {unknown} error @param {Buffer[]} frames
+ * @param {unknown} error @param {number[]} sizes Those of the records.
  */
-function explainSize(error, frames) {
-	if (!(error instanceof Refused) || error.status !== 413 || frames.length < 2) return error;
-	const sizes = frames.map((frame) => frame.readUInt32BE());
+function explainSize(error, sizes) {
+	if (!(error instanceof Refused) || error.status !== 413 || sizes.length < 2) return error;
 	if (sizes.some((size) => size >= RECORD_BYTES_MAX)) return error;
 	const bytes = sizes.reduce((sum, size) => sum + size);
-	return excuse(new Refused(`${error.message}; this call has ${frames.length} records with ${bytes} bytes; `
+	return excuse(new Refused(`${error.message}; this call has ${sizes.length} records with ${bytes} bytes; `
 		+ "append them in slices, or lower the limit of the consumer", 413));
 }
 

@@ -131,7 +131,7 @@ class Call {
 	/**
 	 * Repeats a POST through an outage. After an unknown outcome, a GET must first get an answer, so that a proxy's errors use
 	 * up no tries.
-	 * @param {Gateway} gateway @param {string} suffix @param {Buffer} body @param {boolean} mayResend
+	 * @param {Gateway} gateway @param {string} suffix @param {Buffer[]} body @param {boolean} mayResend
 	 */
 	post(gateway, suffix, body, mayResend) {
 		/** @type {Error | undefined} */
