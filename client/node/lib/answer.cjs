@@ -1,8 +1,10 @@
-// Parses one HTTP/1.1 answer. It does no I/O: each `yield` receives the next bytes. A body is copied once.
+// Parses one HTTP/1.1 answer. It does no I/O: each `yield` receives the next bytes. The caller may then reuse their memory.
 "use strict";
+const { enlarge } = require("./memory.cjs");
 
 const HEAD_BYTES = 64 << 10;
 const BODY_BYTES = 64 << 20; // A record of 8 MiB can take six times as much in JSON.
+const NO_BYTES = Buffer.alloc(0);
 
 /** @typedef {{ status: number, headers: Partial<Record<string, string>>, body: Buffer, keepsConnection: boolean }} Answer */
 /** @template T @typedef {Generator<void, T, Buffer>} Steps */
@@ -25,9 +27,9 @@ function parseHead(head) {
 
 class AnswerParser {
 	#input;
-	/** @type {Buffer[]} */
-	#pieces = [];
-	#room = BODY_BYTES;
+	/** @type {Buffer} It is borrowed, and the answer passes it on. */
+	#body = NO_BYTES;
+	#size = 0;
 
 	/** @param {Buffer} input The first bytes of the answer. */
 	constructor(input) {
@@ -45,10 +47,10 @@ class AnswerParser {
 			if (/chunked/i.test(headers["transfer-encoding"] ?? "")) yield* this.#takeChunks();
 			else if (headers["content-length"]) yield* this.#takeBody(headers["content-length"], 10);
 			else if (status < 300) throw makeError("has no length, so it may be cut");
-			else return { status, headers, body: this.#input, keepsConnection: false };
+			else return { status, headers, body: Buffer.from(this.#input), keepsConnection: false };
 		}
 		const keepsConnection = head.keepsConnection && this.#input.length === 0;
-		return { status, headers, body: Buffer.concat(this.#pieces), keepsConnection };
+		return { status, headers, body: this.#body.subarray(0, this.#size), keepsConnection };
 	}
 
 	/** Returns the text before the mark, and drops the mark. @param {string} mark @returns {Steps<string>} */
@@ -56,7 +58,7 @@ class AnswerParser {
 		let end;
 		while ((end = this.#input.indexOf(mark)) < 0) {
 			if (this.#input.length >= HEAD_BYTES) throw makeError();
-			this.#input = Buffer.concat([this.#input, yield]);
+			this.#input = Buffer.concat([Buffer.from(this.#input), yield]);
 		}
 		const text = this.#input.toString("latin1", 0, end);
 		this.#input = this.#input.subarray(end + mark.length);
@@ -66,16 +68,15 @@ class AnswerParser {
 	/** Adds as many bytes to the body as the digits say. @param {string} digits @param {10 | 16} base @returns {Steps<void>} */
 	*#takeBody(digits, base) {
 		if (!(base === 10 ? /^\d+$/ : /^[\da-f]+$/i).test(digits)) throw makeError();
-		let size = parseInt(digits, base);
-		this.#room -= size;
-		if (this.#room < 0) throw makeError("is too large");
-		while (size > this.#input.length) {
-			this.#pieces.push(this.#input);
-			size -= this.#input.length;
-			this.#input = yield;
+		const end = this.#size + parseInt(digits, base);
+		if (end > BODY_BYTES) throw makeError("is too large");
+		if (end > this.#body.length) this.#body = enlarge(this.#body, this.#size, end);
+		for (; ; this.#input = yield) {
+			const count = this.#input.copy(this.#body, this.#size, 0, end - this.#size);
+			this.#input = this.#input.subarray(count);
+			this.#size += count;
+			if (this.#size === end) return;
 		}
-		this.#pieces.push(this.#input.subarray(0, size));
-		this.#input = this.#input.subarray(size);
 	}
 
 	/** @returns {Steps<void>} */
