@@ -50,9 +50,10 @@ class Patience {
 		if (this.#waits.size === 0 && this.#endedAt <= time) clearTimeout(this.#timer);
 		if (lifetime.isAborted) this.#stoppedAt = Math.min(this.#stoppedAt, time);
 		for (const { waiter, began } of this.#waits) {
-			let graceAt = Math.max(began, this.#stoppedAt);
-			if (waiter.hasFailed()) graceAt = this.#outageAt = Math.min(this.#outageAt, graceAt);
 			const progressAt = Math.max(began, this.#succeededAt, waiter.getAcknowledgedAt?.() ?? began);
+			// A waiter without an error may only wait for its turn, while those before it succeed.
+			let graceAt = Math.max(waiter.hasFailed() ? began : progressAt, this.#stoppedAt);
+			if (waiter.hasFailed()) graceAt = this.#outageAt = Math.min(this.#outageAt, graceAt);
 			const isStalled = hasUntil && time - progressAt >= PATIENCE_MS;
 			if (isStalled || time - Math.min(graceAt, this.#endedAt) >= STOP_MS)
 				return this.#givingUp.abort(makeTimeoutError());

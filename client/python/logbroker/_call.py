@@ -38,7 +38,6 @@ class Owner:
         self.is_stopped = waiter.is_stopped
         self.has_until = has_until
         self.loop_thread = threading.get_ident() if isinstance(waiter, AsyncWaiter) else None
-        self.has_tasks = False  # The function has left a task running.
         self.best_effort: set[Gateway] = set()  # The program handles the errors of its unfinished appends to these topics.
 
 

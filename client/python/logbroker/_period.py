@@ -15,12 +15,18 @@ from ._waiting import CHECK_SECONDS, Waiter
 _TIME = re.compile(r"@[0-9]{1,11}\.[0-9]{3}")  # as in the header Logbroker-Since
 
 
-def write_note(path: Path, time: str) -> bool:
+def write_note(path: Path, time: str) -> None:
     """Without a time, remove the note of an earlier position. The caller must hold a lock."""
     if time:
         replace_file(path, time)
     else:
         path.unlink(missing_ok=True)
+
+
+def lower_note(path: Path, time: str) -> bool:
+    """Return True. The caller must hold a lock, and another share may have lowered the note further."""
+    if float(time[1:]) < _read_note(path):
+        write_note(path, time)
     return True
 
 
@@ -50,7 +56,7 @@ class Period:
         time = self._since and await self._survey.fetch_time(self._since)
         return time if _TIME.fullmatch(time) else ""
 
-    async def check(self, positions: Mapping[int, int], own: Container[int], try_write: Callable[[str], bool]) -> None:
+    async def check(self, positions: Mapping[int, int], own: Container[int], try_lower: Callable[[str], bool]) -> None:
         """Refuse a period that begins before the note. Read `positions` before this call, because another share may lower the note.
 
         `own` has the partitions of this reader. An offset of -1 is unknown.
@@ -67,7 +73,7 @@ class Period:
                     f"{name}: {self._path} began at {datetime.fromtimestamp(noted, UTC):%Y-%m-%dT%H:%M:%SZ}, after this since, "
                     f"so the run would leave out records; use a new {kind} for this period"
                 )
-            while not await self._waiter.call(lambda: try_write(time)):
+            while not await self._waiter.call(lambda: try_lower(time)):
                 await self._waiter.sleep(CHECK_SECONDS)
         if any(0 <= positions[number] < start for number, start in starts.items() if number in own):
             self._gateway.warn(

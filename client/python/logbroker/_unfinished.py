@@ -6,7 +6,9 @@ import asyncio
 import functools
 import inspect
 import threading
+import weakref
 from collections.abc import Callable, Coroutine
+from contextvars import ContextVar
 from typing import Any, cast
 
 from ._call import Call
@@ -17,6 +19,23 @@ from ._results import WrongResult
 TASK_TURNS = 5  # A task begins one turn of the event loop after the task that has made it.
 
 Work = Coroutine[Any, Any, Any]
+
+
+class Witness:
+    """Lives as long as a context has it. Each new task copies its context, so this shows cheaply that there may be one."""
+
+
+_witness: ContextVar[Witness | None] = ContextVar("logbroker_witness")
+
+
+def place_witness() -> weakref.ref[Witness]:
+    _witness.set(witness := Witness())
+    return weakref.ref(witness)
+
+
+def was_context_copied(witness: weakref.ref[Witness]) -> bool:
+    _witness.set(None)
+    return witness() is not None
 
 
 class _Append:
@@ -40,7 +59,7 @@ class Appends:
         self._call = call
         self._pending: set[_Append] = set()
         self._failed: list[_Append] = []
-        self._has_returned = False  # True after the function has returned.
+        self._waiting: asyncio.Task[Any] | None = None  # The consumer's task, after the function has returned.
 
     def add(self, gateway: Gateway, begin: Callable[[], Work]) -> Work:
         append = _Append(gateway)
@@ -55,7 +74,7 @@ class Appends:
             return await begin()
         except BaseException as error:
             self._failed.append(append)
-            if self._has_returned and append.gateway.address == call.owner.gateway.address:
+            if self._waiting and (append.gateway.address == call.owner.gateway.address or self._is_gathered()):
                 cancelled = Error(f"{append.gateway.name}: an append that the function has left unfinished was cancelled")
                 call.failure = call.failure or (error if isinstance(error, Exception) else cancelled)
             raise
@@ -64,16 +83,22 @@ class Appends:
             self._pending.discard(append)
             append.ended.set()
 
+    def _is_gathered(self) -> bool:
+        """Return whether the function has passed the current task to a `gather` without await, which would hide its error."""
+        graph = asyncio.capture_call_graph(limit=0)
+        return graph is not None and any(other.future is self._waiting for other in graph.awaited_by)
+
     async def wait(self) -> None:
         """Wait until no append runs. A failure becomes that of the call."""
         call = self._call
-        self._has_returned = True
+        self._waiting = asyncio.current_task()
         while self._pending or self._failed:
             await asyncio.sleep(0)  # A new task begins now, and the callbacks of a failed one run.
             if not (running := [append for append in self._pending if append.task]):
                 break
             for append in running:
                 await append.ended.wait()
+            await let_tasks_begin(call)
         for append in self._failed:
             if isinstance(error := _take_lost_error(append.task), Exception):
                 call.failure = call.failure or error
@@ -91,7 +116,6 @@ async def let_tasks_begin(call: Call) -> None:
     for _ in range(TASK_TURNS):
         if not any(task is not me and _is_of(task, call) for task in asyncio.all_tasks()):
             return
-        call.owner.has_tasks = True
         await asyncio.sleep(0)
 
 

@@ -306,6 +306,21 @@ test("with until, a flush waits while acknowledgements arrive", async (t) => {
 	assert.deepEqual([await scene.ended, scene.isSaved()], ["ended", true]);
 });
 
+test("after a stop, an append waits while others succeed", async (t) => {
+	const held = [], scene = await makeScene(t, [(response) => held.push(response)]);
+	scene.start(() => {
+		scene.consumer.stop();
+		return Promise.all(["a", "b", "c"].map((record) => scene.out.appendMany([record])));
+	});
+	await scene.see(3);
+	for (const response of held) {
+		await pass(3000);
+		succeed(response);
+		await scene.out.offsets({ timeout: 60_000 }).catch(() => {}); // The answer arrives before this one.
+	}
+	assert.deepEqual([await scene.ended, scene.isSaved()], ["ended", true]);
+});
+
 test("the time in which the program was frozen does not count", async (t) => {
 	const scene = await makeScene(t, ["down"]);
 	scene.start(() => scene.out.append("a"), { until: "now" });

@@ -504,6 +504,19 @@ def test_a_dropped_record_gets_no_advice_to_skip() -> None:
     """)
 
 
+def test_an_error_after_a_dropped_record_gets_no_advice_to_skip() -> None:
+    run("""
+        async def work():
+            producer.send("x")
+            fail(logbroker.Refused, producer.flush, 60)
+            raise RuntimeError
+        job, producer = Job(logbroker.Topic, None), logbroker.Topic(proxied + "out", warn=len).producer()
+        script(413)
+        fail(RuntimeError, job.run, work)
+        assert has_no_advice(), warnings
+    """)
+
+
 def test_a_reader_in_a_task_warns_of_its_end_at_once() -> None:
     run("""
         missing = logbroker.AsyncTopic(url + "2", warn=warnings.append)

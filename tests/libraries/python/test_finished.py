@@ -29,6 +29,16 @@ def test_a_consumer_waits_for_returned_futures() -> None:
     """)
 
 
+def test_a_returned_document_may_contain_itself() -> None:
+    run("""
+        import collections
+        document = collections.defaultdict(list)
+        document["itself"] = document
+        topic.consumer("job", until="now").run(lambda _: document)
+        assert take_rest() == ""
+    """)
+
+
 def test_asyncio_awaits_a_returned_list_in_turn() -> None:
     warnings = run("""
         async def work(record):

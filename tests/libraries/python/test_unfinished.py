@@ -26,6 +26,21 @@ def test_the_consumer_waits_through_an_outage_for_an_append_in_a_task() -> None:
     """)
 
 
+def test_the_consumer_waits_for_the_task_of_any_record_and_for_each_round_of_it() -> None:
+    run("""
+        async def append_in_rounds():
+            for _ in range(3):
+                await asyncio.gather(job.out.append("x"))
+        async def work():
+            if job.calls == 3:
+                asyncio.create_task(append_in_rounds())
+        job = Job(limit=None, until="now")
+        script(*[503] * 20)
+        job.run(work, stops=False)
+        assert job.outcome() == (3, 3, "")
+    """)
+
+
 def test_the_consumer_fails_with_an_unfinished_append_and_advises_no_skip() -> None:
     errors = run("""
         async def work():
@@ -116,6 +131,16 @@ def test_an_absent_second_broker_stops_the_consumer_only_if_the_program_loses_th
         job, wrap, ended = Job(limit=None), log, []
         job.run(work)
         assert job.outcome() == (3, 0, "") and ended[0] and not ended[1]
+        async def gather():
+            asyncio.gather(logs.append("x"), return_exceptions=True)
+        async def call_back():
+            asyncio.create_task(logs.append("x")).add_done_callback(lambda task: task.cancelled() or task.exception())
+        job = Job(limit=None)
+        fail(logbroker.Unavailable, job.run, gather)
+        assert has_no_advice() and job.outcome() == (1, 0, "abc")
+        job = Job(limit=None)
+        job.run(call_back)
+        assert job.outcome() == (3, 0, "")
         job, wrap = Job(limit=None), lambda append: append
         fail(logbroker.Unavailable, job.run, work)
         assert has_no_advice() and job.outcome() == (1, 0, "abc")
