@@ -62,7 +62,7 @@ warm_calls() {
 			for language in "${pipeline_languages[@]}"; do
 				[ $SECONDS -lt $deadline ] || return 0
 				RECORD_BYTES=${shape#*x} read_in_kafka
-				RECORD_BYTES=${shape#*x} write_to_kafka
+				RECORD_BYTES=${shape#*x} run_side kafka_producer "$(count_calls)" "$kafka_servers" warm
 			done
 		done
 	done
@@ -73,10 +73,12 @@ row_calls() {
 	need_disk
 	prepare_peers python "${pipeline_languages[@]}"
 	start_tuned_kafka
+	kafka_topic warm 8 "${warm_limits[@]}"
 	for shape in "${call_shapes[@]}"; do
 		fill_kafka "$(count_calls)" "$shape-t"
 	done
 	warm_calls >/dev/null
+	sync -f .
 	for shape in "${call_shapes[@]}"; do
 		topic_count=2 durably with_gateway "${shape%x*}" compare_calls
 	done

@@ -20,9 +20,9 @@ copy_in_kafka() {
 	sync kafka/0/data/"$shape-$1"1-*/*.log
 }
 
-# fill_kafka RECORDS TOPIC [KEY=VALUE]: also creates TOPIC1. Both have the partitions of $shape, and that setting.
+# fill_kafka RECORDS TOPIC [KEY=VALUE...]: also creates TOPIC1, with those settings. Both have the partitions of $shape.
 fill_kafka() {
-	language=python RECORD_BYTES=${shape#*x} run_side kafka_fill "$1" "$kafka_servers" "$2" "${shape%x*}" "${@:3}"
+	language=python RECORD_BYTES=${shape#*x} run_side kafka_fill "$1" "$kafka_servers" "$2" "${shape%x*}" "${@:3}" >/dev/null
 	sync kafka/0/data/"$2"-*/*.log
 }
 
@@ -61,12 +61,12 @@ warm_pipelines() {
 	local shape language deadline=$((SECONDS + warmup_s))
 	while [ $SECONDS -lt $deadline ]; do
 		for language; do
-			run_kafka_client kafka_producer written
+			run_side kafka_producer "${library_records[$language]}" "$kafka_servers" warm
 		done
 		for shape in "${pipeline_shapes[@]}"; do
 			for language in "${pipeline_languages[@]}"; do
-				copy_in_kafka t
-				copy_in_kafka flushed
+				run_side kafka_pipeline "$(count_shape)" "$kafka_servers" "$shape-warm"
+				run_side kafka_pipeline "$(count_shape)" "$kafka_servers" "$shape-warm-flushed"
 			done
 		done
 	done
@@ -81,11 +81,15 @@ row_pipelines() {
 	build_trees
 	start_tuned_kafka
 	[ ${#producers[@]} -eq 0 ] || kafka_topic written 8
+	kafka_topic warm 8 "${warm_limits[@]}"
 	for shape in "${pipeline_shapes[@]}"; do
 		fill_kafka "$(count_shape)" "$shape-t"
 		fill_kafka "$(count_shape)" "$shape-flushed" flush.messages=1
+		fill_kafka "$(count_shape)" "$shape-warm" "${warm_limits[@]}"
+		fill_kafka "$(count_shape)" "$shape-warm-flushed" flush.messages=1 "${warm_limits[@]}"
 	done
 	warm_pipelines "${producers[@]}" >/dev/null
+	sync -f .
 	for shape in "${pipeline_shapes[@]}"; do
 		topic_count=2 durably with_gateway "${shape%x*}" compare_shape
 	done

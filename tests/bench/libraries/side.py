@@ -1,4 +1,4 @@
-"""One side of a row of libraries.sh: side.py WORK RECORDS ADDRESS TOPIC [PARTITIONS [KEY=VALUE]].
+"""One side of a row of libraries.sh: side.py WORK RECORDS ADDRESS TOPIC [PARTITIONS [KEY=VALUE...]].
 
 The sides of pipelines.sh copy the records with their keys from TOPIC to TOPIC1. Only kafka_fill takes the last arguments.
 """
@@ -198,7 +198,8 @@ def connect_keyed_producer() -> kafka.Producer:
 def fill_kafka() -> float:
     admin = AdminClient({"bootstrap.servers": address})
     config = dict(setting.split("=") for setting in sys.argv[6:])
-    for creation in admin.create_topics([NewTopic(each, int(sys.argv[5]), config=config) for each in (name, f"{name}1")]).values():
+    topics = [NewTopic(name, int(sys.argv[5])), NewTopic(f"{name}1", int(sys.argv[5]), config=config)]
+    for creation in admin.create_topics(topics).values():
         creation.result()
     producer = connect_keyed_producer()
     for pairs in itertools.batched(repeat_pairs(), 20 * BATCH_RECORDS, strict=False):
