@@ -304,6 +304,22 @@ def stop_before_the_loop_ends_it(scene: Scene) -> None:
     same(follower.do("next"), None, "the batch after stop")
 
 
+@rule(15, partitions=8)  # The mock cluster keeps only 5 MiB of a partition.
+def max_bytes_lets_a_follower_get_large_records_in_few_batches(scene: Scene) -> None:
+    records = make_records(500, 50_000)
+    for partition in range(8):
+        scene.fill(records[partition::8], partition)
+    follower = scene.topic.follow(max_bytes=8 << 20)
+    texts: list[str] = []
+    sizes: list[int] = []
+    while len(texts) < len(records):
+        batch = list_texts(follower.do("next"))
+        texts += batch
+        sizes.append(len(batch))
+    check(len(sizes) <= 4, f"the batches have {sizes} records; expected at most four batches")
+    same(sorted(texts), records, "the records")
+
+
 @rule(17, ways=BOTH)
 def a_position_works_in_a_file_and_as_an_argument(scene: Scene) -> None:
     scene.fill(make_records(600))

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -270,6 +271,30 @@ func TestAnEarlyPageForOtherPartitionsIsDropped(t *testing.T) {
 		}))
 		same(t, "the batches", strings.Join(got, " "), "0:0 0:1 1:0")
 	})
+}
+
+func TestAnEarlyPageIsUsedWhenTheTurnPassesToAnotherPartition(t *testing.T) {
+	records := newSource(3, 3)
+	var polls atomic.Int32
+	url := listen(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("live") != "" { // After the first page, each usual request is a long poll.
+			polls.Add(1)
+		}
+		w.Header().Set("Logbroker-Unread", "1")
+		records.serve(w, r)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		batches := 0
+		succeed(t, runSingles(ctx, must(open(url, quiet).NewConsumer(t.TempDir())), func(int) error {
+			if batches++; batches == 6 {
+				cancel()
+			}
+			return nil
+		}))
+	})
+	same(t, "the long polls", polls.Load(), 1)
 }
 
 func TestOnlyAQuickFunctionGetsLargerPages(t *testing.T) {

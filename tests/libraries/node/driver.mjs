@@ -28,6 +28,7 @@ function makeOptions(call) {
 		at: getTime("at"),
 		onGap: given.on_gap,
 		bufferBytes: given.buffer_bytes,
+		maxBytes: given.max_bytes,
 		linger: typeof given.linger === "number" ? toMs(given.linger) : given.linger,
 		timeout: toMs(call.timeout),
 		signal: controllers.get(call.id).signal,

@@ -101,6 +101,13 @@ test("the parser keeps none of its input", () => {
 	}
 });
 
+test("the parser keeps none of an error that has no length", () => {
+	const buffer = Buffer.from("HTTP/1.1 502 Bad Gateway\r\n\r\ntext");
+	const answer = new AnswerParser(buffer).parse().next(buffer).value;
+	buffer.fill("?");
+	assert.equal(String(answer.body), "text");
+});
+
 test("large appends use their memory again, and a collection frees it", async (t) => {
 	const { url } = await serveGateway(t);
 	const { stdout, stderr } = await start(t, url, `

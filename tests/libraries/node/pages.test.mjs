@@ -122,6 +122,18 @@ for (const [name, saved] of [["stop", 2], ["a failure", 1]]) {
 	});
 }
 
+test("a stop in the next turn of the event loop comes before a batch that is already fetched", { timeout: 20_000 }, async (t) => {
+	const scene = await makeScene(t, 3), seen = [];
+	await scene.runBatches(async (offset) => {
+		seen.push(offset);
+		if (offset === 0) return;
+		await waitFor(() => t.signal.aborted || scene.offsets.length === 3);
+		for (let i = 0; i < 10; i++) await new Promise(setImmediate); // The early page arrives.
+		setImmediate(() => scene.consumer.stop());
+	});
+	assert.deepEqual([seen, scene.getSaved()], [[0, 1], 2]);
+});
+
 test("only a quick function gets larger pages from run", async (t) => {
 	const scene = await makeScene(t, 2300);
 	await scene.consumer.run(({ offset }) => {

@@ -85,6 +85,35 @@ def test_a_failed_early_request_is_repeated_and_a_failed_batch_saves_nothing_of_
     """)
 
 
+def test_an_early_page_is_dropped_if_a_partition_has_reached_its_end() -> None:
+    run("""
+        import logbroker.testing
+        with logbroker.testing.broker("events=2") as broker:
+            url, seen = broker.url("events"), []
+            source = logbroker.Topic(url)
+            source.append_batch(list("abcd"), partition=0, timeout=60)
+            source.append_batch(list("xyz"), partition=1, timeout=60)
+            def work(batch):
+                source.append("later", partition=0, timeout=60)
+                seen.extend(record.data for record in batch)
+            run_batches(logbroker.Topic, work, 2)
+            assert b"".join(seen) == b"abxycdz", seen
+    """)
+
+
+def test_the_end_of_a_run_closes_its_early_request() -> None:
+    run("""
+        connections, begin_get = [], logbroker._gateway.Gateway.begin_get
+        async def note_connection(*arguments):
+            connections.append(await begin_get(*arguments))
+            return connections[-1]
+        logbroker._gateway.Gateway.begin_get = note_connection
+        for kind in logbroker.Topic, logbroker.AsyncTopic:
+            fail(ZeroDivisionError, run_batches, kind, lambda batch: 1 / (1 - batch[0].offset), 1)
+        assert [connection._socket.fileno() for connection in connections] == [-1, -1]
+    """)
+
+
 def test_only_a_quick_function_gets_larger_pages() -> None:
     run("""
         source.append_many(["x"] * 2300, timeout=60)
