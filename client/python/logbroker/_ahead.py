@@ -39,7 +39,7 @@ class Ahead:
         if not (connection := self._connection):
             return None
         self._connection = None
-        return await self._gateway.end_get(connection, self._waiter)
+        return await self._gateway.end_get(connection, self._waiter, clock() + AHEAD_SECONDS)
 
     def drop(self) -> None:
         if self._connection:

@@ -114,6 +114,23 @@ def test_the_end_of_a_run_closes_its_early_request() -> None:
     """)
 
 
+def test_an_early_request_without_an_answer_is_repeated_after_a_second() -> None:
+    run("""
+        def hang_once(self):
+            if "/records" in self.path and len(requests) == 2:
+                requests.append(self.path)
+                ticking.set()
+                with contextlib.suppress(OSError):
+                    self.rfile.read(1)
+                return
+            ticking.clear()
+            note_request(self)
+        Proxy.do_GET, began = hang_once, now[0]
+        run_batches(logbroker.Topic, len, 1)
+        assert list_offsets() == [0, 1, 2, 2] and now[0] - began < 29, requests
+    """)
+
+
 def test_only_a_quick_function_gets_larger_pages() -> None:
     run("""
         source.append_many(["x"] * 2300, timeout=60)
