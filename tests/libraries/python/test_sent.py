@@ -5,7 +5,7 @@ import textwrap
 from test_consumer import run as run_program
 
 HELPERS = """
-import contextlib, http.server, tempfile
+import contextlib, http.server, tempfile, traceback
 from concurrent.futures import ThreadPoolExecutor
 out = logbroker.Topic(url.replace("events", "out"))
 
@@ -21,6 +21,7 @@ class Gate(http.server.BaseHTTPRequestHandler):
             self.send_header("Content-Length", "0")
             self.end_headers()
 server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Gate)
+server.handle_error = lambda *_: isinstance(sys.exception(), OSError) or traceback.print_exc()  # A producer that gives up resets.
 threading.Thread(target=server.serve_forever, daemon=True).start()
 gated = logbroker.Topic(f"http://127.0.0.1:{server.server_port}/topics/out")
 
