@@ -4,7 +4,7 @@ libsupervisor_a_SOURCES += \
 	%D%/pages_metrics.c %D%/pages_text.c %D%/rates.c %D%/rates.h %D%/readers.c %D%/readers.h %D%/service.c %D%/service.h \
 	%D%/spare.c %D%/spare.h %D%/status.c %D%/status.h %D%/consumers.c %D%/consumers.h %D%/backup.c %D%/backup.h \
 	%D%/backup_file.c %D%/backup_file.h %D%/gone.c %D%/gone.h %D%/gone_file.c %D%/gone_file.h \
-	%D%/installed.c %D%/installed.h %D%/saver.c %D%/saver.h
+	%D%/gone_rows.c %D%/gone_rows.h %D%/stuck.c %D%/stuck.h %D%/installed.c %D%/installed.h %D%/saver.c %D%/saver.h
 
 # The live page. embed.sh gives each file in live_files its route.
 libsupervisor_a_SOURCES += %D%/history.c %D%/history.h %D%/live.h

@@ -21,7 +21,7 @@ struct reading {
 	float records_per_s;
 	int32_t partition;
 	uint32_t next;
-	bool closed, gone, overtaken;
+	bool closed, gone, stuck, overtaken;
 };
 
 struct key {
@@ -91,6 +91,7 @@ add_reading(struct tally *tally, const struct pages_view *view, const struct ros
 		.next = key->readings,
 		.closed = entry->closed,
 		.gone = entry->gone,
+		.stuck = entry->stuck,
 		.overtaken = entry->needs < slot.log_start,
 	};
 	key->readings = tally->reading_count;
@@ -112,6 +113,7 @@ count_reading(struct consumer *consumer, const struct key *key, const struct rea
 	consumer->idle_ns = MAX(consumer->idle_ns, reading->idle_ns);
 	consumer->records_per_s += reading->records_per_s;
 	consumer->gone |= reading->gone;
+	consumer->stuck |= reading->stuck;
 	consumer->overtaken |= reading->overtaken;
 }
 
@@ -210,9 +212,9 @@ consumers_put_json(struct page *page, const struct consumer *consumer)
 	else
 		page_put_text(page, "null");
 	page_print(page, ",\"lag\":%" PRId64 ",\"partitions\":%d,\"topic_partitions\":%d,\"records_per_second\":%.1f,"
-	    "\"idle_seconds\":%.3f,\"overtaken\":%s,\"gone\":%s}", consumer->lag, (int)consumer->partitions,
+	    "\"idle_seconds\":%.3f,\"overtaken\":%s,\"gone\":%s,\"stuck\":%s}", consumer->lag, (int)consumer->partitions,
 	    (int)consumer->topic->partition_count, consumer->records_per_s, (double)consumer->idle_ns / CLOCK_NS_PER_S,
-	    consumer->overtaken ? "true" : "false", consumer->gone ? "true" : "false");
+	    consumer->overtaken ? "true" : "false", consumer->gone ? "true" : "false", consumer->stuck ? "true" : "false");
 }
 
 void
@@ -236,6 +238,8 @@ consumers_put_rows(struct page *page, const struct pages_view *view, const struc
 			page_print(page, "name %s\n", row->name);
 		if (row->gone)
 			page_put_text(page, "gone\n");
+		if (row->stuck)
+			page_put_text(page, "stuck\n");
 	}
 	free(consumers.rows);
 }

@@ -15,6 +15,7 @@ struct consumer {
 	int32_t partitions;	/* without the gone ones */
 	bool overtaken;
 	bool gone;		/* from at least one partition */
+	bool stuck;		/* in at least one partition */
 	char name[ROSTER_NAME_BYTES + 1];	/* "": the readers without a name */
 };
 

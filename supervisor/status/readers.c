@@ -96,6 +96,8 @@ put_row(struct page *page, const struct pages_view *view, const struct topic *to
 		page_print(page, "name %s\n", entry->name);
 	if (entry->gone)
 		page_put_text(page, "gone\n");
+	if (entry->stuck)
+		page_put_text(page, "stuck\n");
 }
 
 void

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "tests/kit/broker.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/procs.h"
 #include "tests/kit/runtool.h"
 #include "tests/kit/session.h"
@@ -316,13 +317,14 @@ expect_values(const char *text, const char *section)
 		}
 }
 
-/* Some metrics and members exist only for a reader, a gone follower or a backup. */
+/* Some metrics and members exist only for a reader, a gone or stuck follower, or a backup. */
 static void
 start_with_reader(void)
 {
 	struct web control = { 0 };
 	char path[BROKER_PATH_BYTES + 32], line[64];
 
+	clockhold_stop();
 	broker_prepare(&broker, &(struct broker_config){ .topics = "t = 1\nu = 1\n", .workers = 1,
 	    .broker = "show_readers = yes\nmax_backup_age = 1h\n", .gateway = "" });
 	ck_assert_int_eq(mkdir(broker.data_dir, 0750), 0);
@@ -330,6 +332,12 @@ start_with_reader(void)
 	procs_write_file(path, line, (size_t)snprintf(line, sizeof(line), "u 0 dead 0 %lld\n", (long long)time(NULL)));
 	broker_restart(&broker, NULL);
 	web_expect_answer("POST /topics/u/0", "", "unread", 204, NULL);
+	for (int seconds = 0; seconds <= 300; seconds += 50) {
+		clockhold_advance(50000);
+		web_expect_answer("GET /topics/u/0?offset=0&limit=1&reader=loop", "Logbroker-Reader-Ends: no\r\n", NULL, 200, NULL);
+		free(broker_http_get(&broker, "/status", NULL));	/* takes a sample */
+	}
+	clockhold_resume();
 	control.fd = wire_connect_unix(broker.control_path);
 	ck_assert_int_eq(web_ask(&control, "POST /backup?copied_bytes=1&total_bytes=2&problems=behind", NULL, NULL), 200);
 	web_close(&control);

@@ -1,7 +1,7 @@
 # What loggateway does over HTTP. blackbox/test_gateway_life.c tests its supervision, and reports a build without it as a skip.
 if HAVE_GATEWAY
 test_scripts += %D%/hosts.sh %D%/lag.sh %D%/periods.sh %D%/repaired.sh %D%/summary.sh tests/libraries/sample.sh
-test_scripts += %D%/followers.sh
+test_scripts += %D%/followers.sh %D%/stuck.sh
 suites += %D%/test_calls %D%/test_offsets %D%/test_refusals %D%/test_shared %D%/test_uncached
 suites += %D%/test_container %D%/test_failures %D%/test_load %D%/test_memory %D%/test_requests %D%/test_round_trip %D%/test_rules
 suites += %D%/test_condition %D%/test_crowds %D%/test_gaps %D%/test_limit %D%/test_random_reads %D%/test_range %D%/test_topic

@@ -255,7 +255,7 @@ add_follower(const char *name, int partition, int seconds)
 	struct roster_ticket ticket = { .socket = sockets[0], .is_http = true };
 
 	roster_set_name(&ticket, name, view.now_ns);
-	ticket.follows = true;
+	ticket.kind = ROSTER_WAITS;
 	roster_note_read(&ticket, partition, slots[partition].high_watermark, ROSTER_WAITING, view.now_ns);
 	gone_update(&view);
 	view.now_ns += seconds * (int64_t)CLOCK_NS_PER_S;

@@ -230,7 +230,7 @@ START_TEST(a_reader_that_reports_has_one_row_with_its_saved_position)
 
 	ck_assert_int_eq(count_rows(AT(0)), 0);
 	roster_note_read(&fetching, 7, 30, ROSTER_ACTIVE, AT(0));
-	ck_assert(count_rows(AT(0)) == 1 && last.position == 30 && last.follows);
+	ck_assert(count_rows(AT(0)) == 1 && last.position == 30 && last.kind == ROSTER_ENDLESS);
 	report_position(10, ROSTER_ACTIVE, AT(1));
 	roster_note_read(&fetching, 7, 50, ROSTER_WAITING, AT(2));
 	report_position(10, ROSTER_ACTIVE, AT(6));
@@ -239,7 +239,7 @@ START_TEST(a_reader_that_reports_has_one_row_with_its_saved_position)
 	ck_assert(last.position == 10 && last.needs == 50 && last.idle_ns == AT(7) - AT(1) && !last.closed);
 	roster_name_connection(&ticket, "job", 3, false, AT(8));
 	roster_note_report(&ticket, 7, 50, ROSTER_WAITING, AT(8));
-	ck_assert(count_rows(AT(12)) == 1 && last.position == 50 && last.idle_ns == 0 && !last.follows);
+	ck_assert(count_rows(AT(12)) == 1 && last.position == 50 && last.idle_ns == 0 && last.kind == ROSTER_ENDS);
 }
 END_TEST
 
