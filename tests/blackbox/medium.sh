@@ -11,18 +11,30 @@ fi
 # shellcheck source=tests/kit/skip.sh
 . "$(dirname "$0")/../kit/skip.sh"
 
-# list_mount DIRECTORY: replaces /etc/fstab in this namespace.
+# list_mount DIRECTORY [SOURCE 'TYPE OPTIONS']: replaces /etc/fstab in this namespace.
 list_mount() {
-	local here=${PWD// /\\040}
-	printf '%s\n' '#' 'none / ext4 defaults' 'none none swap sw' "none $here/${1// /\\040} ext4 nofail" >"$scratch/fstab"
+	local point=$PWD/$1 source=${2:-none}
+	printf '%s\n' '#' 'none / ext4 defaults' 'none none swap sw' \
+	    "${source// /\\040} ${point// /\\040} ${3:-ext4 nofail}" >"$scratch/fstab"
 }
 
-# in_memory DIRECTORY: until the end of the check.
+unmount_at_the_end() {
+	mounted=("$PWD/$1" "${mounted[@]}")
+	trap 'jobs -p | xargs -r kill -KILL 2>/dev/null || :; umount -l "${mounted[@]}"' EXIT
+}
+
+# in_memory DIRECTORY [SOURCE]: until the end of the check.
 in_memory() {
 	mkdir -p "$1"
-	mount -t tmpfs none "$1"
-	mounted=$PWD/$1
-	trap 'jobs -p | xargs -r kill -KILL 2>/dev/null || :; umount -l "$mounted"' EXIT
+	mount -t tmpfs "${2:-none}" "$1"
+	unmount_at_the_end "$1"
+}
+
+# bind_directory SOURCE [DIRECTORY]: until the end of the check. ReadWritePaths= binds a directory onto itself.
+bind_directory() {
+	mkdir -p "$@"
+	mount --rbind "$1" "${2:-$1}"
+	unmount_at_the_end "${2:-$1}"
 }
 
 # configure DATA_DIR [LINE...]
@@ -72,6 +84,104 @@ a_missing_disk_is_refused() {
 	mkdir -p 'my disk/old'
 	start_exits 0
 	check_exits 0
+}
+
+# is_refused_for MOUNT_POINT
+is_refused_for() {
+	check_exits 1
+	grep -qF "$PWD/$1 is in /etc/fstab, but is not mounted" check.err
+}
+
+# the_printed_command_mounts_the_disk SPELLING_IN_FSTAB DATA_DIR
+the_printed_command_mounts_the_disk() {
+	mkdir -p "var/it's mine"
+	ln -s var link
+	list_mount "$1" none 'tmpfs nofail'
+	configure "$PWD/$2"
+	is_refused_for "var/it's mine"
+	eval "$(sed -n 's/.*; run \(mount .*\)\. If that line.*/\1/p' check.err)"
+	unmount_at_the_end "var/it's mine"
+	start_exits 0
+}
+
+# a_sandbox_hides_no_missing_disk WRITABLE_PATH [SOURCE 'TYPE OPTIONS']
+a_sandbox_hides_no_missing_disk() {
+	mkdir -p mnt/disk/data other
+	list_mount mnt/disk "${@:2}"
+	configure mnt/disk/data
+	bind_directory "$1"
+	is_refused_for mnt/disk
+	bind_directory "$1"
+	start_exits 1
+	grep -q 'is not mounted' broker.err
+	[ ! -e mnt/disk/data/lock ]
+	bind_directory other mnt/disk
+	bind_directory "$1"
+	start_exits 0
+}
+
+# a_bind_of_the_same_file_system_is_a_mount OPTION: people bind a directory onto itself to add options.
+a_bind_of_the_same_file_system_is_a_mount() {
+	configure disk/data
+	bind_directory disk
+	list_mount disk "$PWD/other" "none $1"
+	mkdir other
+	is_refused_for disk
+	list_mount disk "$PWD/disk" "none $1,noexec"
+	check_exits 0
+}
+
+# NFS shows the inner export as a directory of the outer one's file system.
+a_network_mount_inside_another_is_a_mount() {
+	in_memory nas "$1"
+	mkdir nas/inner
+	configure nas/inner/data
+	list_mount nas/inner "$1/inner" 'nfs nofail'
+	is_refused_for nas/inner
+	bind_directory nas/inner
+	check_exits 0
+	list_mount nas/inner /dev/sdb1
+	is_refused_for nas/inner
+}
+
+# A container's volume comes from any directory, whatever the image's fstab says.
+a_volume_counts_as_the_disk() {
+	list_mount disk /dev/sdb1
+	configure disk/data
+	bind_directory volumes/disk disk
+	check_exits 0
+}
+
+a_disk_below_a_stale_line_is_accepted() {
+	list_mount old
+	in_memory old/disk
+	configure old/disk/data
+	start_exits 0
+	configure old/data
+	is_refused_for old
+}
+
+# ProtectHome=tmpfs hides the mount point, and BindPaths= shows a directory of its disk.
+a_disk_below_the_tmpfs_of_a_sandbox_is_accepted() {
+	list_mount home/disk
+	in_memory home
+	bind_directory real/backups home/disk/backups
+	start_broker
+	logbroker backup home/disk/backups/copy >/dev/null
+	[ -d real/backups/copy/t-0 ]
+	stop_broker
+}
+
+# strace fails each look into the directory, as systemd does for an automount whose server is away.
+# Two checks resolve the path: whether it is inside data_dir, and whether its disk is mounted.
+each_check_starts_a_failing_automount_once() {
+	start_broker
+	mkdir nas
+	list_mount nas
+	has_status 1 strace -o calls -e trace=/^readlink -e inject=/^readlink:error=ENODEV -P "$PWD/nas/a" \
+	    -E ASAN_OPTIONS=detect_leaks=0 logbroker backup "$PWD/nas/a/b/c" 2>backup.err
+	[ "$(grep -c ENODEV calls)" -eq 2 ]
+	stop_broker
 }
 
 # The old copy has more partitions, which would be an error that systemd does not retry.
@@ -192,6 +302,7 @@ if [ "${1:-}" != isolated ]; then
 	finish
 	exit
 fi
+mounted=()
 disk=$(mktemp -d -p /var/tmp)
 trap 'rm -rf "$scratch" "$disk"' EXIT
 touch "$scratch/fstab"
@@ -201,6 +312,26 @@ check a_missing_disk_is_refused 'my disk' 'my disk/data'
 check a_missing_disk_is_refused 'my disk/' 'my disk'
 check a_missing_disk_is_refused 'my disk' link/old/data
 check a_missing_disk_is_refused absent absent
+check the_printed_command_mounts_the_disk "var//it's mine" "var/it's mine/data"
+check the_printed_command_mounts_the_disk "./var/./it's mine/.//" "var//it's mine//data"
+check the_printed_command_mounts_the_disk "link/it's mine" "link/it's mine/data"
+check a_sandbox_hides_no_missing_disk mnt
+check a_sandbox_hides_no_missing_disk mnt/disk
+check a_sandbox_hides_no_missing_disk mnt/disk/data
+check a_sandbox_hides_no_missing_disk mnt/disk nas:/export 'nfs nofail'
+check a_sandbox_hides_no_missing_disk mnt/disk /dev/sdb1 'btrfs subvol=data'
+check a_bind_of_the_same_file_system_is_a_mount bind
+check a_bind_of_the_same_file_system_is_a_mount rbind
+check a_network_mount_inside_another_is_a_mount nas:/export
+check a_network_mount_inside_another_is_a_mount //nas/share
+check a_volume_counts_as_the_disk
+check a_disk_below_a_stale_line_is_accepted
+check a_disk_below_the_tmpfs_of_a_sandbox_is_accepted
+if strace -o /dev/null true 2>/dev/null; then
+	check each_check_starts_a_failing_automount_once
+else
+	skip 'strace cannot run' each_check_starts_a_failing_automount_once
+fi
 check an_old_copy_below_the_mount_point_is_refused
 check other_mount_points_do_not_count
 check the_file_no_mount_overrules_the_table

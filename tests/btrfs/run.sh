@@ -1,6 +1,7 @@
 #!/bin/bash
 # Backs up a broker whose btrfs fills. After a snapshot, even an overwrite of the manifest needs a free block.
-# Also measures what a small append writes there. It needs root and a loop device.
+# Also measures what a small append writes there, and checks subvolumes against fstab.
+# It needs root and a loop device.
 #
 #   LOGBROKER_BUILD=DIR tests/btrfs/run.sh
 #
@@ -127,6 +128,37 @@ a_small_append_writes_little() {
 	stop_broker
 }
 
+# judge_mount STATUS: checks the data_dir disk/point/data.
+judge_mount() {
+	printf '[broker]\ndata_dir = disk/point/data\n[topics]\nt = 1\n' >broker.ini
+	has_status "$1" unshare --mount sh -c 'mount --bind fstab /etc/fstab && logsupervisor -t -f broker.ini' &>check.err
+	[ "$1" -eq 0 ] || grep -q 'is not mounted' check.err
+}
+
+# a_subvolume_is_a_mount NAME: the subvolume "point" is mounted onto its own place.
+a_subvolume_is_a_mount() {
+	mount_disk 128M
+	btrfs -q subvolume create "disk/$1"
+	mkdir -p disk/point
+	echo "LABEL=disk ${PWD// /\\040}/disk/point btrfs subvol=$1" >fstab
+	judge_mount 1
+	mount -o "subvol=$1" "$(findmnt -no SOURCE disk)" disk/point
+	judge_mount 0
+}
+
+# The subvolume has its own st_dev. ReadWritePaths= also makes it a mount point.
+a_subvolume_below_a_missing_disk_is_no_mount() {
+	mount_disk 128M
+	mkdir disk/point
+	btrfs -q subvolume create disk/point/data
+	echo "LABEL=other ${PWD// /\\040}/disk/point btrfs subvol=data" >fstab
+	judge_mount 1
+	mount --bind disk/point/data disk/point/data
+	judge_mount 1
+	mount --rbind disk/point disk/point
+	judge_mount 1
+}
+
 check_on_btrfs() {
 	if [ $$ -eq 1 ] && { grep -qw btrfs /proc/filesystems || modprobe -q btrfs; }; then
 		check "$@"
@@ -141,4 +173,7 @@ for step in restart crash keep_running; do
 done
 check_on_btrfs the_journal_is_not_copied_on_write
 check_on_btrfs a_small_append_writes_little
+check_on_btrfs a_subvolume_is_a_mount other
+check_on_btrfs a_subvolume_is_a_mount point
+check_on_btrfs a_subvolume_below_a_missing_disk_is_no_mount
 finish

@@ -225,7 +225,10 @@ folder_is_inside(const char *path, const char *directory)
 	size_t length;
 
 	snprintf(copy, sizeof(copy), "%s", path);
-	if (realpath(directory, outer) == NULL || (realpath(path, inner) == NULL && realpath(dirname(copy), inner) == NULL))
+	if (realpath(directory, outer) == NULL)
+		return false;
+	/* After another error, a second look could start a failing automount again. */
+	if (realpath(path, inner) == NULL && (errno != ENOENT || realpath(dirname(copy), inner) == NULL))
 		return false;
 	length = strlen(outer);
 	return strncmp(inner, outer, length) == 0 && (inner[length] == '/' || inner[length] == '\0');
