@@ -15,6 +15,7 @@
 
 #include "common/config/address.h"
 #include "common/config/values.h"
+#include "common/container.h"
 #include "common/log.h"
 #include "common/number.h"
 #include "common/topics.h"
@@ -198,6 +199,9 @@ dev_begin(struct dev *dev, struct options *options, bool with_gateway)
 		parent = "/tmp";
 	/* A socket from systemd could listen beyond loopback. */
 	unsetenv("LISTEN_PID");
+	/* A test starts this broker, so NOTIFY_SOCKET belongs to the test's service unless there is a sign to the contrary. */
+	if (getenv("SYSTEMD_EXEC_PID") == nullptr && !container_is_main_process())
+		unsetenv("NOTIFY_SOCKET");
 	options->config = "broker.ini";
 	dev->is_attached = options->attached;
 	if (make_directory(dev, parent) == 0 && write_config(dev, options, with_gateway) == 0)

@@ -50,6 +50,9 @@ notify_init(struct notify *notify)
 	const char *name = systemd_notify_socket();
 
 	*notify = (struct notify){ .descriptor = -1 };
+	if (systemd_is_inherited())
+		log_info("ignoring NOTIFY_SOCKET, because systemd has started another process; "
+		    "if that is this service's script, let it start this program with exec");
 	if (name == NULL)
 		return;
 	if (read_address(notify, name) != 0) {

@@ -19,6 +19,12 @@ number_in(const char *variable, int64_t most)
 	return text == NULL ? -1 : number_parse(text, most);
 }
 
+static bool
+names_another_process(const char *variable)
+{
+	return getenv(variable) != NULL && number_in(variable, INT_MAX) != getpid();
+}
+
 int
 systemd_socket_count(void)
 {
@@ -44,12 +50,18 @@ systemd_socket_named(int index, const char *name)
 	return names != NULL && strcspn(names, ":") == length && memcmp(names, name, length) == 0;
 }
 
+bool
+systemd_is_inherited(void)
+{
+	return getenv("NOTIFY_SOCKET") != NULL && names_another_process("SYSTEMD_EXEC_PID");
+}
+
 const char *
 systemd_notify_socket(void)
 {
 	const char *name = getenv("NOTIFY_SOCKET");
 
-	return name == NULL || *name == '\0' ? NULL : name;
+	return name == NULL || *name == '\0' || systemd_is_inherited() ? NULL : name;
 }
 
 int
@@ -58,7 +70,7 @@ systemd_watchdog_us(int64_t *us)
 	*us = 0;
 	if (getenv("WATCHDOG_USEC") == NULL)
 		return 0;
-	if (getenv("WATCHDOG_PID") != NULL && number_in("WATCHDOG_PID", INT_MAX) != getpid())
+	if (names_another_process("WATCHDOG_PID"))
 		return 0;
 	*us = number_in("WATCHDOG_USEC", WATCHDOG_MAX_US);
 	return *us > 0 ? 0 : -1;

@@ -17,7 +17,10 @@ int systemd_socket_count(void);
 /* Was socket number `index` named `name` (FileDescriptorName= in its unit)? */
 bool systemd_socket_named(int index, const char *name);
 
-/* The name of its socket; NULL: it wants to be told nothing. */
+/* True if NOTIFY_SOCKET is meant for another service, such as a CI server that has started this process in a test. */
+bool systemd_is_inherited(void);
+
+/* The name of its socket; NULL: it wants to be told nothing, or the socket is inherited. */
 const char *systemd_notify_socket(void);
 
 /* How often it wants to hear from this very process, in microseconds; 0 = never. Returns -1 when what is there is no number. */

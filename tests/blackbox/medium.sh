@@ -47,11 +47,17 @@ has_started_or_ended() {
 	grep -q '^ready:' broker.err || [ ! -e "/proc/$broker" ]
 }
 
+# Replaces a background shell. With $is_unit, it names that process as systemd does.
+launch_supervisor() {
+	[ -z "${is_unit:-}" ] || export SYSTEMD_EXEC_PID=$BASHPID
+	exec logsupervisor "$@"
+}
+
 # start_exits STATUS [OPTION...]: a broker that becomes ready is stopped.
 start_exits() {
 	[ $# -gt 1 ] || set -- "$1" -f broker.ini
 	: >broker.err
-	logsupervisor "${@:2}" &>broker.err &
+	launch_supervisor "${@:2}" &>broker.err &
 	broker=$!
 	await has_started_or_ended
 	! grep -q '^ready:' broker.err || kill "$broker"
@@ -297,6 +303,28 @@ dev_may_run_in_memory() {
 	has_status 1 grep -q 'in memory' broker.err
 }
 
+# The socket does not exist, so each attempt to notify leaves a warning.
+an_inherited_notify_socket_makes_no_service() {
+	in_memory memory
+	configure memory/data
+	export NOTIFY_SOCKET=$PWD/notify
+	SYSTEMD_EXEC_PID=$$ start_exits 0
+	grep -q 'ignoring NOTIFY_SOCKET.* exec' broker.err
+	has_status 1 grep -q 'cannot be notified' broker.err
+	is_unit=yes start_exits 1
+	grep -q 'is in memory' broker.err
+}
+
+dev_notifies_only_its_own_manager() {
+	export TMPDIR=$PWD NOTIFY_SOCKET=$PWD/notify
+	start_exits 0 --dev
+	has_status 1 grep -q 'cannot be notified' broker.err
+	SYSTEMD_EXEC_PID=$$ start_exits 0 --dev
+	has_status 1 grep -q 'cannot be notified' broker.err
+	is_unit=yes start_exits 0 --dev
+	grep -q 'cannot be notified' broker.err
+}
+
 if [ "${1:-}" != isolated ]; then
 	skip 'cannot replace /etc/fstab in a mount namespace' medium.sh
 	finish
@@ -346,4 +374,6 @@ else
 	skip '/var/tmp is in memory' a_service_refuses_a_partition_in_memory
 fi
 check dev_may_run_in_memory
+check an_inherited_notify_socket_makes_no_service
+check dev_notifies_only_its_own_manager
 finish

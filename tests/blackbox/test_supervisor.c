@@ -968,6 +968,7 @@ START_TEST(sockets_of_the_service_manager)
 		dup2(moved[0], 3);
 		dup2(moved[1], 4);
 		snprintf(pid_text, sizeof(pid_text), "%d", (int)getpid());
+		setenv("SYSTEMD_EXEC_PID", pid_text, 1);
 		setenv("LISTEN_PID", pid_text, 1);
 		setenv("LISTEN_FDS", "2", 1);
 		setenv("LISTEN_FDNAMES", "logbroker.socket:http", 1);

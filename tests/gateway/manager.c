@@ -80,7 +80,7 @@ static void
 execute_supervisor(const char *program, const char *names, const char *count, const char *option)
 {
 	static const char script[] =
-	    "export LISTEN_PID=$$ LISTEN_FDS=$1 LISTEN_FDNAMES=$2 NOTIFY_SOCKET=$3; exec \"$0\" -f \"$4\" $5";
+	    "export SYSTEMD_EXEC_PID=$$ LISTEN_PID=$$ LISTEN_FDS=$1 LISTEN_FDNAMES=$2 NOTIFY_SOCKET=$3; exec \"$0\" -f \"$4\" $5";
 
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	dup2(broker.log_fd, STDERR_FILENO);

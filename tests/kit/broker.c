@@ -385,6 +385,7 @@ execute(struct broker *broker, const char *program, int log_pipe)
 	dup2(log_pipe, 2);
 	close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);
 	unsetenv("NOTIFY_SOCKET");
+	unsetenv("SYSTEMD_EXEC_PID");
 	unsetenv("LISTEN_FDS");
 	if (config->strace != NULL) {
 		add_sanitizer_option("detect_leaks=0");

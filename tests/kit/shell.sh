@@ -7,6 +7,7 @@ trap 'rm -rf "$scratch"' EXIT
 checks=0
 failures=0
 export LC_ALL=C LOGBROKER_CONTROL=control.sock
+unset NOTIFY_SOCKET SYSTEMD_EXEC_PID
 PATH=$build:$PATH
 
 # check FUNCTION [ARGUMENT...]: one test. Its first failing command fails it.

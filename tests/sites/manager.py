@@ -42,9 +42,10 @@ class ManagedBroker(Broker):
         moves = " ".join(f"{number}<&{fd}-" for number, fd in enumerate(fds, FIRST_FD))
         environment = os.environ | {"NOTIFY_SOCKET": self._notifications.getsockname(), "LISTEN_FDS": str(len(fds)),
                                     "LISTEN_FDNAMES": ":".join(name for name, _ in self._stored)}
+        command = f"SYSTEMD_EXEC_PID=$$ LISTEN_PID=$$ exec logsupervisor -f broker.ini {moves}"
         with open("broker.err", "ab") as log:
-            self.process = subprocess.Popen(["bash", "-c", f"LISTEN_PID=$$ exec logsupervisor -f broker.ini {moves}"],
-                                            env=environment, pass_fds=fds, stderr=log, start_new_session=True)
+            self.process = subprocess.Popen(["bash", "-c", command], env=environment, pass_fds=fds, stderr=log,
+                                            start_new_session=True)
         require(lambda: self._take_notifications() or self.has_ended(), "the broker's start")
         if self.has_ended():
             raise Failure("the broker did not start")
