@@ -93,6 +93,27 @@ off_forgets_the_backup() {
 	status_has '"backup":null'
 }
 
+# No reload precedes the first restart.
+the_advice_forgets_only_this_backup() {
+	local advice='set max_backup_age = off, restart the broker, set it to auto, and reload'
+	start_broker
+	report age_ms=3700000
+	exits 0 status
+	grep -q "^NOTICE.*$advice" out
+	exits 3 status --check
+	grep -q "$advice" out
+	stop_broker
+	broker_keys='max_backup_age = off' start_broker
+	sed -i '/max_backup_age/s/off/auto/' broker.ini
+	exits 0 reload
+	exits 0 status --check
+	stop_broker
+	start_broker
+	exits 0 status --check
+	report age_ms=3700000
+	exits 3 status --check
+}
+
 a_damaged_or_unwritable_file_stops_no_broker() {
 	mkdir data
 	echo 'lbbackup1 12x 5' >data/backup.age
@@ -113,5 +134,6 @@ check a_backup_that_never_completes_is_overdue stop_broker
 check a_backup_that_never_completes_is_overdue crash_broker
 check a_stop_saves_the_last_round
 check off_forgets_the_backup
+check the_advice_forgets_only_this_backup
 check a_damaged_or_unwritable_file_stops_no_broker
 finish
