@@ -158,6 +158,7 @@ class Rename(Drill):
         case.broker.signal_all(signal.SIGTERM)
         case.broker.await_end()
         type_commands("example")
+        run("logbroker", "verify", str(case.broker.data))
         run("sed", "-i", "s/orders/sales/g", "broker.ini", "mailer.py", "billing.py")
         self.consumers = {name: [line.replace("orders", "sales") for line in lines] for name, lines in self.consumers.items()}
         case.broker.start()
@@ -165,6 +166,23 @@ class Rename(Drill):
         self.await_records(unread)
         for name in self.consumers:
             self.check_handled(name, owed=unread, done=done)
+
+
+class Deletion(Drill):
+    """The broker has not run without the topic, so it still lists the topic's logs."""
+
+    def begin(self, case: Case) -> None:
+        super().begin(case)
+        self.append(5)
+        case.broker.signal_all(signal.SIGTERM)
+        case.broker.await_end()
+        if case.start().wait() != 0:
+            raise Failure("the recipe has failed")
+        run("logbroker", "verify", str(case.broker.data))
+        case.broker.start()
+        new = self.append(1)
+        if {number for _, record in case.broker.read("orders") for number in find_numbers(record)} != new:
+            raise Failure("a new topic of that name does not begin empty")
 
 
 BILLING = """import signal, logbroker
@@ -449,6 +467,8 @@ ROWS = [
     Row("rename", Commands(OPERATIONS, "mv -T orders"), Rename(), expect(drill=SURVIVES),
         files={"convert": Commands(OPERATIONS, "plain=$(curl"), "mailer.py": PROGRAMS["mailer.py"], "billing.py": BILLING},
         edits={"/var/lib/logbroker": "disk/data", "/srv/job/pos": "/var/lib/forward/events.pos"}, topic="orders", partitions=2),
+    Row("deletion", Commands(OPERATIONS, "rm -rf orders"), Deletion(), expect(drill=SURVIVES),
+        command=". ./example", edits={"/var/lib/logbroker": "disk/data"}, topic="orders", partitions=2, ini="[topics]\nkept = 1"),
     Row("lost-machine", BACKUP, LostMachine(), expect(drill=SURVIVES), files=PROGRAMS | {"restore": RESTORE},
         edits=PROGRAM_EDITS | BACKUP_EDITS | {"mailer forward": "mailer forward audit"},
         topic="orders", partitions=6, needs=("node",)),
