@@ -168,7 +168,7 @@ describe("the live page", { concurrency: 6 }, () => {
 		});
 	});
 
-	it("puts a crash before a forecast", async (test) => {
+	it("puts an overdue backup and a crash before a forecast", async (test) => {
 		const broker = await Broker.create(test, "events = 1");
 		const edits = {
 			"status.json": (body) => body.replace(/"data_free_bytes":\d+/, '"data_free_bytes":1e10'),
@@ -176,6 +176,9 @@ describe("the live page", { concurrency: 6 }, () => {
 		};
 		await withPage(await startProxy(test, broker, edits), {}, async (page) => {
 			await see(page, "#sentence", "the disk will be full");
+			await broker.reportBackup(`age_ms=${3 * 3600000}`);
+			await see(page, "#backup", "3 hours old");
+			assert.equal(await page.textContent("#sentence"), "Serving, but the backup is 3 hours old.");
 			process.kill((await (await fetch(`${broker.url}status.json`)).json()).workers[0].pid, "SIGKILL");
 			await see(page, "#workers tbody", "serving1 killed");
 			assert.match(await page.textContent("#sentence"), /^Serving, but worker 0 crashed at/);
