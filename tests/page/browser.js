@@ -6,6 +6,7 @@ import { build } from "./broker.js";
 /** @import {Page} from "playwright-core" */
 
 export const PHONE = { viewport: { width: 360, height: 740 }, hasTouch: true, isMobile: true };
+export const WIDE_PHONE = { ...PHONE, viewport: { width: 390, height: 844 } };
 export const browser = await chromium.launch({
 	executablePath: process.env.CHROMIUM,
 	args: ["--disable-gpu", "--disable-quic", "--no-proxy-server",
@@ -76,8 +77,14 @@ function listCutNumbers() {
 	return cut;
 }
 
+/** Runs in the page. Lists the parts of the banner that hide some of their height. */
+function listCutBanner() {
+	return [...document.querySelectorAll("#health, #health > *")]
+		.filter((part) => part.scrollHeight > part.clientHeight + 1).map((part) => part.id);
+}
+
 /**
- * Also checks that the page needs no horizontal scrolling and cuts no number.
+ * Also checks that the page needs no horizontal scrolling, and cuts neither a number nor the banner.
  * @param {Page} page
  * @param {string} name
  */
@@ -85,4 +92,5 @@ export async function takeScreenshot(page, name) {
 	await page.screenshot({ path: `${build}/screenshots/${name}.png`, fullPage: true, caret: "initial" });
 	assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), page.viewportSize().width);
 	assert.deepEqual(await page.evaluate(listCutNumbers), []);
+	assert.deepEqual(await page.evaluate(listCutBanner), []);
 }

@@ -7,7 +7,7 @@ import { connect } from "node:net";
 import { after, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Broker, build } from "./broker.js";
-import { PHONE, browser, readRow, see, takeScreenshot, withPage } from "./browser.js";
+import { PHONE, WIDE_PHONE, browser, readRow, see, takeScreenshot, withPage } from "./browser.js";
 
 const FIRST_ROW = "#partitions tbody tr:first-child";
 const FIRST_TOPIC = "#topics tbody tr:first-child";
@@ -183,6 +183,26 @@ describe("the live page", { concurrency: 6 }, () => {
 			await see(page, "#workers tbody", "serving1 killed");
 			assert.match(await page.textContent("#sentence"), /^Serving, but worker 0 crashed at/);
 			await see(page, "#details", "the disk will be full");
+		});
+	});
+
+	it("sets the warnings apart on a phone, and counts those that need a tap", async (test) => {
+		const broker = await Broker.create(test, "events = 1");
+		const lines = Array.from({ length: 9 }, (_, i) => `partition events-${i} has a problem that takes two lines here`);
+		const edits = { "status.json": (body) => JSON.stringify({ ...JSON.parse(body), not_well: lines }) };
+		await withPage(await startProxy(test, broker, edits), WIDE_PHONE, async (page) => {
+			const readShown = () => page.locator("#health li:visible").allTextContents();
+			await takeScreenshot(page, "warnings-phone");
+			assert.deepEqual(await readShown(), lines.slice(1, 6));
+			const [upper, lower] = await page.locator("#details li").evaluateAll((items) =>
+				items.map((item) => item.getBoundingClientRect().toJSON()));
+			assert.ok(lower.top - upper.bottom >= 4, "two warnings have no gap");
+			await page.tap("#more :text-is('3 more warnings')");
+			lines.push("worker 0 has a problem too");
+			await see(page, "#more summary", "4 more warnings");
+			assert.deepEqual(await readShown(), lines.slice(1));
+			lines.length = 6;
+			await page.locator("#more").waitFor({ state: "hidden" });
 		});
 	});
 
