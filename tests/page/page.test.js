@@ -254,6 +254,7 @@ describe("the live page", { concurrency: 6 }, () => {
 			await seeLag("4,003 unread records");
 			await see(page, "#advice", "logbroker clients --forget NAME");
 			await see(page, FIRST_CONSUMER, /^mailergoneorders4,003/);
+			await see(page, `${FIRST_CONSUMER} .warning`, "gone");
 			await takeScreenshot(page, "gone-follower");
 			await broker.control("clients", "--forget", "mail*");
 			await see(page, "#health.good", "Healthy");
@@ -271,7 +272,8 @@ describe("the live page", { concurrency: 6 }, () => {
 				await broker.produce("orders", 0, records);
 				await awaitReader(broker, "nightly", (row) => row?.lag >= records && !row.gone);
 				await awaitReader(broker, "nightly", (row) => row?.gone, 3600);
-				await see(page, FIRST_CONSUMER, new RegExp(`^nightlygoneorders${records / 100}\\d\\d`));
+				await see(page, FIRST_CONSUMER, new RegExp(`^nightlyawayorders${records / 100}\\d\\d`));
+				await see(page, `${FIRST_CONSUMER} .neutral`, "away");
 				await see(page, "#health.good", "Healthy");
 			}
 		});
@@ -462,7 +464,7 @@ describe("the live page", { concurrency: 6 }, () => {
 			await see(page, FIRST_CONSUMER, /^mailer/); // The gateway lists a reader only after its answer.
 			const { gateway } = await (await fetch(`${broker.url}status.json`)).json();
 			process.kill(gateway.pid, "SIGKILL");
-			await see(page, FIRST_CONSUMER, /^mailergoneorders50000 of 1 partition/);
+			await see(page, FIRST_CONSUMER, /^mailerawayorders50000 of 1 partition/);
 			await broker.trim("orders");
 			await see(page, "#sentence", "unread records of orders/0 were removed");
 			await see(page, FIRST_CONSUMER, "gone, overtaken");

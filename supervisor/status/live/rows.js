@@ -3,8 +3,8 @@ import { isDiskFull } from "./disk.js";
 import * as format from "./format.js";
 
 /**
- * @import {Consumer, Log, Snapshot, Topic, Worker} from "./api.js"
- * @typedef {{text: string, tone: "good" | "warning" | "bad"}} State
+ * @import {Consumer, Log, Snapshot, Status, Topic, Worker} from "./api.js"
+ * @typedef {{text: string, tone: "neutral" | "good" | "warning" | "bad"}} State
  * @typedef {{rate: ?number, readers: ?number, lag: ?number}} Activity Unknown while the worker is down.
  * @typedef {{name: string, aliases: string, shown: State}} Named The filter also searches `aliases`.
  * @typedef {Named & Activity & {index: number, slowest?: string}} Row `slowest` names the consumer that has the lag.
@@ -150,14 +150,19 @@ export function markSpaceUser(topic, users) {
 /**
  * Readers without a name are often single commands, so a pause or an unread partition is no problem for them.
  * @param {Consumer} consumer
+ * @param {Status} status
  * @returns {State}
  */
-function describeConsumer(consumer) {
+function describeConsumer(consumer, status) {
+	/** @param {{topic: string, reader: ?string}} follower */
+	const isSame = ({ topic, reader }) => topic === consumer.topic && reader === consumer.reader;
 	const gone = consumer.partitions > 0 ? "partly gone" : "gone";
 	if (consumer.overtaken)
 		return { text: consumer.gone ? `${gone}, overtaken` : "overtaken", tone: "bad" };
-	if (consumer.gone)
+	if (status.gone_followers.some(isSame))
 		return { text: gone, tone: "warning" };
+	if (consumer.gone) // A job between its runs, or a follower that may still return in time.
+		return { text: consumer.partitions > 0 ? "partly away" : "away", tone: "neutral" };
 	if (consumer.idle_seconds >= IDLE_S)
 		return { text: "idle", tone: consumer.reader ? "warning" : "good" };
 	if (consumer.reader && consumer.partitions < consumer.topic_partitions)
@@ -166,12 +171,12 @@ function describeConsumer(consumer) {
 }
 
 /**
- * @param {Consumer[]} consumers
+ * @param {Status} status
  * @returns {ConsumerRow[]}
  */
-export function listConsumers(consumers) {
-	return consumers.map((consumer) =>
-		({ ...consumer, name: format.reader(consumer), aliases: consumer.topic, shown: describeConsumer(consumer) }));
+export function listConsumers(status) {
+	return (status.consumers ?? []).map((consumer) => ({ ...consumer, name: format.reader(consumer), aliases: consumer.topic,
+		shown: describeConsumer(consumer, status) }));
 }
 
 /**

@@ -44,7 +44,7 @@ const GATEWAY_COLUMNS = [
 
 /** @type {SortedColumn<Named>} */
 const STATE_COLUMN = { title: "State", isText: true, cell: (row) => row.shown,
-	key: (row) => `${["bad", "warning", "good"].indexOf(row.shown.tone)} ${row.shown.text}` };
+	key: (row) => `${["bad", "warning", "good", "neutral"].indexOf(row.shown.tone)} ${row.shown.text}` };
 
 /** @type {SortedColumn<ConsumerRow>[]} */
 const CONSUMER_COLUMNS = [
@@ -276,7 +276,7 @@ export function setUpTables() {
  */
 export function showTables({ status, history }, topics, partitions) {
 	const { workers, gateway } = status;
-	const consumers = listConsumers(status.consumers ?? []);
+	const consumers = listConsumers(status);
 	find("#consumers").hidden = !status.consumers;
 	find("#consumers-off").hidden = Boolean(status.consumers);
 	setText(find("#omitted"), describeOmitted(status));
