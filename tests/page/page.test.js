@@ -289,6 +289,7 @@ describe("the live page", { concurrency: 6 }, () => {
 		await broker.start();
 		await withPage(broker.url, PHONE, async (page) => {
 			await see(page, "#sentence", "a follower has been gone for 2 hours, with 10 unread records in orders");
+			await see(page, FIRST_TOPIC, /^ordersfollower gone/);
 			assert.doesNotMatch(await page.content(), /bold/);
 			await broker.stop();
 			broker.setting = "show_readers = yes";

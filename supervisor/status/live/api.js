@@ -11,15 +11,18 @@
  * @typedef {{listen: string[], state: string, pid: ?number, restarts: number, connections: number, followers: number,
  *     buffer_bytes: number, records_appended: number, records_read: number} & Crashes} Gateway
  * @typedef {{topic: string, reader: ?string, lag: number, partitions: number, topic_partitions: number,
- *     records_per_second: number, idle_seconds: number, overtaken: boolean, gone: boolean}} Consumer
+ *     records_per_second: number, idle_seconds: number, overtaken: boolean, gone: boolean, stuck: boolean}} Consumer
  * @typedef {{topic: string, reader: ?string, lag: number, idle_seconds: number}} GoneFollower
+ * @typedef {{topic: string, reader: ?string, lag: number, still_seconds: number, partition: ?number,
+ *     partitions: number}} StuckFollower
  * @typedef {{name: string, late: boolean, text: string}} BackupProblem
  * @typedef {{age_seconds: number, age_known: boolean, max_age_seconds: ?number, overdue: boolean, report_age_seconds: ?number,
  *     copied_bytes: ?number, total_bytes: ?number, problems: BackupProblem[]}} Backup
  * @typedef {{version: string, uptime_seconds: number, ready: boolean, stopping: boolean, data_free_bytes: ?number,
  *     connections: {open: number}, restart_pending: string[], workers: Worker[], partitions: Partition[],
  *     gateway: ?Gateway, max_connections: number, config_invalid: boolean, consumers: ?Consumer[], consumers_omitted?: number,
- *     consumers_incomplete?: boolean, gone_followers: GoneFollower[], backup: ?Backup, not_well: string[]}} Status
+ *     consumers_incomplete?: boolean, gone_followers: GoneFollower[], stuck_followers: StuckFollower[], backup: ?Backup,
+ *     not_well: string[]}} Status
  * @typedef {{age_ms: number, duration_ms: number, produced_records: number, produced_bytes: number, fetched_bytes: number,
  *     fsyncs: number, fsync_mean_us: ?number, fsync_p99_us: ?number, reader_lag: ?number, size_bytes: number,
  *     data_free_bytes: ?number, consumer?: Consumer}} Sample

@@ -3,10 +3,10 @@ import { isDiskFull } from "./disk.js";
 import * as format from "./format.js";
 
 /**
- * @import {Consumer, Log, Snapshot, Status, Topic, Worker} from "./api.js"
+ * @import {Consumer, Log, Snapshot, Status, StuckFollower, Topic, Worker} from "./api.js"
  * @typedef {{text: string, tone: "neutral" | "good" | "warning" | "bad"}} State
  * @typedef {{rate: ?number, readers: ?number, lag: ?number}} Activity Unknown while the worker is down.
- * @typedef {{name: string, aliases: string, shown: State}} Named The filter also searches `aliases`.
+ * @typedef {{name: string, aliases: string, shown: State, stuck?: boolean}} Named The filter also searches `aliases`.
  * @typedef {Named & Activity & {index: number, slowest?: string}} Row `slowest` names the consumer that has the lag.
  * @typedef {Named & Consumer} ConsumerRow
  * @typedef {Row & {log: Log}} PartitionRow
@@ -19,6 +19,11 @@ const SILENT_S = 5;
 const IDLE_S = 60;
 const NAMED_USERS = 3;
 const USER_SHARE = 10;
+
+/** @type {State} */
+const FOLLOWER_STUCK = { text: "follower stuck", tone: "warning" };
+/** @type {State} */
+const FOLLOWER_GONE = { text: "follower gone", tone: "warning" };
 
 /**
  * @param {Worker} worker
@@ -42,9 +47,10 @@ export function describeWorker(worker) {
  * A partition keeps the state "open" while its worker is down, so the worker's state counts too.
  * @param {Log} log
  * @param {Worker} worker
+ * @param {StuckFollower[]} stuck
  * @returns {State}
  */
-function describePartition(log, worker) {
+function describePartition(log, worker, stuck) {
 	if (log.state !== "open")
 		return { text: log.state, tone: "bad" };
 	if (describeWorker(worker).tone === "bad")
@@ -53,6 +59,8 @@ function describePartition(log, worker) {
 		return { text: `writes refused (${log.writes_refused})`, tone: "bad" };
 	if (log.reader_overtaken)
 		return { text: "reader overtaken", tone: "warning" };
+	if (stuck.some(({ topic, partition }) => partition === log.partition && topic === log.topic))
+		return FOLLOWER_STUCK;
 	return { text: "open", tone: "good" };
 }
 
@@ -60,7 +68,7 @@ function describePartition(log, worker) {
  * @param {Snapshot} snapshot
  * @returns {PartitionRow[]}
  */
-export function listPartitions({ status: { workers }, logs }) {
+export function listPartitions({ status: { workers, stuck_followers: stuck }, logs }) {
 	return logs.map((log, index) => {
 		const worker = workers[log.group];
 		const activity = worker.state === "serving" ?
@@ -68,7 +76,7 @@ export function listPartitions({ status: { workers }, logs }) {
 			{ rate: null, readers: null, lag: null };
 		// Log lines and /healthz write TOPIC-N, and the tool writes TOPIC/N.
 		const names = { name: `${log.topic}/${log.partition}`, aliases: `${log.topic}-${log.partition}` };
-		return { ...activity, ...names, index, log, shown: describePartition(log, worker) };
+		return { ...activity, ...names, index, log, shown: describePartition(log, worker, stuck) };
 	});
 }
 
@@ -148,6 +156,27 @@ export function markSpaceUser(topic, users) {
 }
 
 /**
+ * The broker reports a follower's topic also without show_readers.
+ * @param {TopicRow} topic
+ * @param {Status} status
+ * @returns {TopicRow}
+ */
+export function markFollowers(topic, { stuck_followers: stuck, gone_followers: gone }) {
+	if (topic.shown.tone !== "good")
+		return topic;
+	if (stuck.some((follower) => follower.topic === topic.name))
+		return { ...topic, shown: FOLLOWER_STUCK };
+	return gone.some((follower) => follower.topic === topic.name) ? { ...topic, shown: FOLLOWER_GONE } : topic;
+}
+
+/** @param {StuckFollower} follower */
+function describeStuck({ partition, partitions }) {
+	if (partition === null)
+		return "stuck";
+	return partitions > 1 ? `stuck in ${format.count(partitions, "partition")}` : `stuck in partition ${partition}`;
+}
+
+/**
  * Readers without a name are often single commands, so a pause or an unread partition is no problem for them.
  * @param {Consumer} consumer
  * @param {Status} status
@@ -157,8 +186,11 @@ function describeConsumer(consumer, status) {
 	/** @param {{topic: string, reader: ?string}} follower */
 	const isSame = ({ topic, reader }) => topic === consumer.topic && reader === consumer.reader;
 	const gone = consumer.partitions > 0 ? "partly gone" : "gone";
+	const stuck = status.stuck_followers.find(isSame);
 	if (consumer.overtaken)
 		return { text: consumer.gone ? `${gone}, overtaken` : "overtaken", tone: "bad" };
+	if (stuck)
+		return { text: describeStuck(stuck), tone: "warning" };
 	if (status.gone_followers.some(isSame))
 		return { text: gone, tone: "warning" };
 	if (consumer.gone) // A job between its runs, or a follower that may still return in time.

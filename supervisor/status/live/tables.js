@@ -1,7 +1,7 @@
 // The tables. Only one page each of consumers, topics and partitions is in the document, however many there are.
 import { find, setChildren, setText } from "./dom.js";
 import * as format from "./format.js";
-import { describeWorker, listConsumers, markSlowest } from "./rows.js";
+import { describeWorker, listConsumers, markFollowers, markSlowest } from "./rows.js";
 
 /**
  * @import {Gateway, Snapshot, Status, Worker} from "./api.js"
@@ -44,7 +44,7 @@ const GATEWAY_COLUMNS = [
 
 /** @type {SortedColumn<Named>} */
 const STATE_COLUMN = { title: "State", isText: true, cell: (row) => row.shown,
-	key: (row) => `${["bad", "warning", "good", "neutral"].indexOf(row.shown.tone)} ${row.shown.text}` };
+	key: (row) => `${["bad", "warning", "good", "neutral"].indexOf(row.shown.tone)} ${row.stuck ? 0 : 1} ${row.shown.text}` };
 
 /** @type {SortedColumn<ConsumerRow>[]} */
 const CONSUMER_COLUMNS = [
@@ -286,6 +286,6 @@ export function showTables({ status, history }, topics, partitions) {
 	showRows(find("#workers tbody"), WORKER_COLUMNS, workers.map((worker) => ({ ...worker, now: history.unix_ms / 1000 })));
 	for (const note of document.querySelectorAll(".period"))
 		setText(note, `Write rate: mean of the last ${format.duration(history.written_ms / 1000)}`);
-	topicTable.show({ rows: topics.map((topic) => markSlowest(topic, consumers)) });
+	topicTable.show({ rows: topics.map((topic) => markSlowest(markFollowers(topic, status), consumers)) });
 	partitionTable.show({ rows: partitions });
 }
