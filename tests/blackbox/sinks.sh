@@ -141,6 +141,23 @@ a_pipeline_needs_pipefail() {
 	stop_broker
 }
 
+# a_hidden_pipeline_needs_pipefail_too COMMAND
+a_hidden_pipeline_needs_pipefail_too() {
+	start_with 3
+	has_status 2 job --exec "$1" t
+	has_status 10 job --exec "$(quote 'set -o pipefail;') $1" t
+	positions_are 0
+	stop_broker
+}
+
+# bash_hides_no_failure COMMAND
+bash_hides_no_failure() {
+	start_with 3
+	has_status 10 job --exec "$1" t
+	positions_are 0
+	stop_broker
+}
+
 # a_partly_read_input_is_a_failure OPTION
 a_partly_read_input_is_a_failure() {
 	local advice
@@ -348,6 +365,13 @@ check a_framing_without_a_delimiter_gets_none_between_runs len32
 check a_framing_without_a_delimiter_gets_none_between_runs none
 check a_command_ends_at_its_first_failure
 check a_pipeline_needs_pipefail
+check a_hidden_pipeline_needs_pipefail_too 'bash -o pipefail -c false | cat'
+check a_hidden_pipeline_needs_pipefail_too 'false | cat # without pipefail'
+check a_hidden_pipeline_needs_pipefail_too $'id="$(tr -d \'"\')"; false | cat'
+check a_hidden_pipeline_needs_pipefail_too $'cat >note <<END\nit\'s late\nEND\nfalse | cat'
+check bash_hides_no_failure 'set -o pipefail; id=$(false; echo sent)'
+check bash_hides_no_failure 'false | cat; set -o pipefail'
+check bash_hides_no_failure $'set -u # no pipefail\nfalse | cat'
 check a_partly_read_input_is_a_failure --exec-batch
 check a_partly_read_input_is_a_failure --exec-all
 check a_record_repeats_only_if_its_command_got_the_signal_too

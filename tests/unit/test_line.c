@@ -1,51 +1,57 @@
 /* What the text of a command says: client/tool/delivery/line.c. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "client/tool/delivery/line.h"
 #include "tests/kit/unit.h"
 
 static const struct {
 	const char *line;
-	bool is_plain, hides_failure;
-	const char *shell;
+	bool is_plain, hides_failure, needs_bash;
 } rows[] = {
-	{ " ./job  a=b -n 1,2", true, false, "/bin/sh" },
-	{ "A=1 ./job", false, false, "/bin/sh" },
-	{ "./job *", false, false, "/bin/sh" },
-	{ "a | b", false, true, "/bin/sh" },
-	{ "a|", false, true, "/bin/sh" },
-	{ "a || b", false, false, "/bin/sh" },
-	{ "a || b | c", false, true, "/bin/sh" },
-	{ "a >|file", false, false, "/bin/sh" },
-	{ "x=$(a | b)", false, true, "/bin/sh" },
-	{ "jq '.a | .b'", false, false, "/bin/sh" },
-	{ "grep -E \"a|b\"", false, false, "/bin/sh" },
-	{ "grep a\\|b", false, false, "/bin/sh" },
-	{ "echo \"\\\"|\"", false, false, "/bin/sh" },
-	{ "echo '\\' | b", false, true, "/bin/sh" },
-	{ "echo \"it's\" | b", false, true, "/bin/sh" },
-	{ "echo \\", false, false, "/bin/sh" },
-	{ "# it's a job\na | b", false, true, "/bin/sh" },
-	{ "a;# it's a job\na | b", false, true, "/bin/sh" },
-	{ "a # b | c", false, false, "/bin/sh" },
-	{ "a $# ${#x} b#c ''# | d", false, true, "/bin/sh" },
-	{ "a ' #' \\ # | b", false, true, "/bin/sh" },
-	{ "case $(cat) in a|b) x;; c | 'd)') y;; esac", false, false, "/bin/sh" },
-	{ "while read n; do case $n in\n\t1|2) x ;;\n\t3|4) y ;;\n\tesac; done", false, false, "/bin/sh" },
-	{ "case $n in a|b) x | y;; esac", false, true, "/bin/sh" },
-	{ "case $(x | y) in a) z;; esac", false, true, "/bin/sh" },
-	{ "(case $n in a) x;; esac | y)", false, true, "/bin/sh" },
-	{ "(grep in | y)", false, true, "/bin/sh" },
-	{ "for n in $(x | y); do case $n in a) z;; esac; done", false, true, "/bin/sh" },
-	{ "set -o pipefail; a | b", false, false, "bash" },
-	{ "\n\tset -euo pipefail\n\ta | b", false, false, "bash" },
-	{ "# ship it\nset -eu\nset -o pipefail\na | b", false, false, "bash" },
-	{ "cd /srv && set -o pipefail; a | b", false, false, "bash" },
-	{ "bash -c 'a; set -o pipefail; b | c'", false, false, "/bin/sh" },
-	{ "bash -eo pipefail -c 'a | b'", false, false, "/bin/sh" },
-	{ "set -u; echo pipefail", false, false, "/bin/sh" },
-	{ "setup pipefail", true, false, "/bin/sh" },
+	{ " ./job  a=b -n 1,2", true, false, false },
+	{ "A=1 ./job", false, false, false },
+	{ "./job *", false, false, false },
+	{ "a | b", false, true, false },
+	{ "a|", false, true, false },
+	{ "a || b", false, false, false },
+	{ "a || b | c", false, true, false },
+	{ "a >|file", false, false, false },
+	{ "x=$(a | b)", false, true, false },
+	{ "jq '.a | .b'", false, false, false },
+	{ "grep -E \"a|b\"", false, false, false },
+	{ "grep a\\|b", false, false, false },
+	{ "echo \"\\\"|\"", false, false, false },
+	{ "echo '\\' | b", false, true, false },
+	{ "echo \"it's\" | b", false, true, false },
+	{ "echo \\", false, false, false },
+	{ "# it's a job\na | b", false, true, false },
+	{ "a;# it's a job\na | b", false, true, false },
+	{ "a # b | c", false, false, false },
+	{ "a $# ${#x} b#c ''# | d", false, true, false },
+	{ "a ' #' \\ # | b", false, true, false },
+	{ "case $(cat) in a|b) x;; c | 'd)') y;; esac", false, false, false },
+	{ "while read n; do case $n in\n\t1|2) x ;;\n\t3|4) y ;;\n\tesac; done", false, false, false },
+	{ "case $n in a|b) x | y;; esac", false, true, false },
+	{ "case $(x | y) in a) z;; esac", false, true, false },
+	{ "(case $n in a) x;; esac | y)", false, true, false },
+	{ "(grep in | y)", false, true, false },
+	{ "for n in $(x | y); do case $n in a) z;; esac; done", false, true, false },
+	{ "set -o pipefail; a | b", false, false, true },
+	{ "\n\tset -euo pipefail\n\ta | b", false, false, true },
+	{ "# ship it\nset -eu\nset -o pipefail\na | b", false, false, true },
+	{ "cd /srv && set -o pipefail; a | b", false, false, true },
+	{ "bash -c 'a; set -o pipefail; b | c'", false, false, false },
+	{ "bash -eo pipefail -c 'a | b'", false, false, false },
+	{ "set -u; echo pipefail", false, false, false },
+	{ "setup pipefail", true, false, false },
+	{ "bash -o pipefail -c a | b", false, true, false },
+	{ "a | b # needs no pipefail", false, true, false },
+	{ "./pipefail.sh | b", false, true, false },
+	{ "a \"$(tr -d '\"')\" | b", false, true, false },
+	{ "a <<END\nit's\nEND\nb | c", false, true, false },
+	{ "a <<END\nit's\nEND\nb | c 'd e'", false, true, false },
+	{ "a <<END\nit's\nEND\nb", false, false, false },
+	{ "set -o pipefail; a \"$(tr -d '\"')\" | b", false, false, true },
 };
 
 START_TEST(a_line_is_judged_by_its_text)
@@ -55,7 +61,7 @@ START_TEST(a_line_is_judged_by_its_text)
 
 		ck_assert_msg(line_is_plain(line) == rows[i].is_plain, "plain: %s", line);
 		ck_assert_msg(line_hides_failure(line) == rows[i].hides_failure, "hides a failure: %s", line);
-		ck_assert_msg(strcmp(line_choose_shell(line), rows[i].shell) == 0, "shell: %s", line);
+		ck_assert_msg(line_needs_bash(line) == rows[i].needs_bash, "needs bash: %s", line);
 	}
 }
 END_TEST

@@ -27,9 +27,12 @@ line_split(const char *line)
 	return words;
 }
 
-/* Returns the first of these characters outside quotes and comments, or the line's end. || and >| do not count as a |. */
+/*
+ * Returns the first of these characters outside quotes and comments, or the line's end. || and >| do not count as a |.
+ * Returns nullptr if the line ends inside a quote.
+ */
 static const char *
-find_operator(const char *at, const char *operators)
+scan_line(const char *at, const char *operators)
 {
 	bool begins_word = true;
 	char quote = 0;
@@ -51,20 +54,28 @@ find_operator(const char *at, const char *operators)
 		else if (quote == 0 && strchr(operators, *at) != NULL)
 			break;
 	}
-	return at;
+	return quote == 0 ? at : nullptr;
 }
 
-const char *
-line_choose_shell(const char *line)
+static const char *
+find_operator(const char *at, const char *operators)
+{
+	const char *found = scan_line(at, operators);
+
+	return found != nullptr ? found : at + strlen(at);
+}
+
+bool
+line_needs_bash(const char *line)
 {
 	for (const char *end; *(line += strspn(line, " \t\n;&")) != '\0'; line = end) {
 		bool is_set = strncmp(line, "set", 3) == 0 && strspn(line + 3, " \t") > 0;
 
 		end = find_operator(line, ";&\n");
 		if (is_set && memmem(line, (size_t)(end - line), "pipefail", strlen("pipefail")) != NULL)
-			return "bash";
+			return true;
 	}
-	return "/bin/sh";
+	return false;
 }
 
 /* The patterns of a `case` follow " in" or ";;", and end with ")". Returns that end if they follow `at`, and otherwise `at`. */
@@ -89,7 +100,12 @@ line_hides_failure(const char *line)
 {
 	const char *at = find_operator(line, "|; ");
 
+	if (line_needs_bash(line))
+		return false;
+	/* The scan has taken the wrong text for a quote, as in "$(tr -d '"')" or a here-document with an apostrophe. */
+	if (scan_line(line, "") == nullptr)
+		return strchr(line, '|') != nullptr;
 	while (*at != '\0' && *at != '|')
 		at = find_operator(skip_patterns(at) + 1, "|; ");
-	return *at == '|' && strstr(line, "pipefail") == NULL;
+	return *at == '|';
 }

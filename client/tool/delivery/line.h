@@ -8,10 +8,13 @@ bool line_is_plain(const char *line);
 /* Returns the words of a plain line, in one block that the caller frees; or NULL without memory. */
 char **line_split(const char *line);
 
-/* Returns "bash" if a command of the line is a `set` that names pipefail, which dash lacks. Otherwise returns "/bin/sh". */
-const char *line_choose_shell(const char *line);
+/* Returns true if a command of the line is a `set` that names pipefail, which dash lacks. Run such a line with pipefail. */
+bool line_needs_bash(const char *line);
 
-/* Returns true if the line has a | outside quotes, comments and the patterns of a `case`, and does not mention pipefail. */
+/*
+ * Returns true if the line does not need bash, and has a | outside quotes, comments and the patterns of a `case`. If its quotes do
+ * not seem to pair, any | counts.
+ */
 bool line_hides_failure(const char *line);
 
 #endif
