@@ -9,7 +9,7 @@ start_follower() {
 	local command=(logbroker follow --checkpoint position --linger "$2s" t)
 	case $1 in
 	tool) command+=(--allow-pipe) ;;
-	exec) command+=(--exec-batch cat) ;;
+	exec) command+=(--allow-pipe --exec-batch cat) ;;
 	*) command=("$PWD/reader-$1" "http://127.0.0.1:$port/topics/t" follow "$2") ;;
 	esac
 	mkfifo records

@@ -80,6 +80,51 @@ the_advice_for_a_follower_keeps_the_output_of_each_batch() {
 	stop_broker
 }
 
+# job_into_program OPTION...: like `job | cat >piped`, but the job starts only when cat has its input.
+job_into_program() {
+	rm -f reading
+	{ await test -e reading; job "$@"; } | { touch reading; cat >piped; }
+}
+
+# a_command_that_is_piped_onward_is_refused OPTION
+a_command_that_is_piped_onward_is_refused() {
+	local advice
+	start_with 3
+	has_status 2 job_into_program "$1" 'grep .' t
+	[ ! -s piped ]
+	has_status 1 compgen -G 'pos*'
+	advice=$(quote "$1 'set -o pipefail; COMMAND | PROGRAM' >>OUTPUT")
+	advice=${advice/COMMAND/grep .}
+	eval "has_status 10 job t ${advice/PROGRAM/gzip >/dev/full}"
+	eval "job --max-bytes 10 t ${advice/PROGRAM/gzip}"
+	zcat <OUTPUT | cmp - sent
+	stop_broker
+}
+
+a_program_that_starts_after_the_command_is_noticed() {
+	start_with 3
+	mkfifo pipe
+	exec 4<>pipe
+	{ await test -e started; { touch reading; head -n 1 >piped; } <pipe; } &
+	has_status 2 job --exec-all 'touch started; until [ -e reading ]; do sleep 0.05; done' t >pipe
+	said 'piped to another program'
+	positions_are 0
+	echo >&4
+	wait $!
+	stop_broker
+}
+
+a_command_may_write_to_a_log_or_to_its_caller() {
+	start_with 4
+	has_status 2 job_into_program --exec cat t
+	job_into_program "$(quote --allow-pipe)" -n 2 --exec cat t
+	seq 2 | cmp - piped
+	[ "$(job -n 1 --exec cat t)" = 3 ]
+	[ "$(logbroker consume --checkpoint pos --exec cat t 2>&1 | cat)" = 4 ]
+	positions_are 4
+	stop_broker
+}
+
 # a_torn_record_is_ended_before_the_next_run_repeats_it FRAMING DELIMITER
 a_torn_record_is_ended_before_the_next_run_repeats_it() {
 	start_with 20 %099g
@@ -196,8 +241,8 @@ a_signal_that_was_ignored_at_the_start_repeats_the_record_too() {
 
 # count_saves OPTION...: each command notes the saved position, and causes the next record.
 count_saves() {
-	logbroker follow --since @0 --checkpoint pos -n 20 --exec-batch 'grep ^partition pos >>seen; echo a' "$@" t 2>job.err |
-	    logbroker produce --linger 0 t
+	logbroker follow --since @0 --checkpoint pos -n 20 --exec-batch 'grep ^partition pos >>seen; echo a' "$@" \
+	    --allow-pipe t 2>job.err | logbroker produce --linger 0 t
 	positions_are 20
 	uniq seen | wc -l >saves
 }
@@ -248,7 +293,8 @@ the_example_of_the_help_gets_an_empty_input_after_an_empty_run() {
 	printf '#!/bin/sh\necho $LOGBROKER_RECORDS; cat' >report
 	chmod +x report
 	logbroker consume -h | sed -n 's,/srv/job/\(.* --exec-all .*\) events,\1 t,p' >example
-	[ "$({ sh example && sh example; } 2>job.err | xargs)" = '3 1 2 3 0' ]
+	{ sh example && sh example; } >out 2>job.err
+	[ "$(xargs <out)" = '3 1 2 3 0' ]
 	[ "$(job -o json --exec-all cat t)" = '[]' ]
 	stop_broker
 }
@@ -338,7 +384,8 @@ the_advice_at_a_damaged_record_skips_only_that_record() {
 a_mistyped_topic_does_not_spoil_a_new_checkpoint() {
 	start_with 3
 	has_status 3 job --exec-all cat tt
-	job --exec-all cat t | cmp - sent
+	job --exec-all cat t >out
+	cmp out sent
 	has_status 2 job --exec-all cat tt
 	said 'pos is a checkpoint of the topic t, not of tt'
 	stop_broker
@@ -357,6 +404,11 @@ echo "Running suite(s): sinks"
 check a_pipe_or_socket_is_refused_before_any_file_is_made
 check each_advised_replacement_of_a_pipe_works
 check the_advice_for_a_follower_keeps_the_output_of_each_batch
+check a_command_that_is_piped_onward_is_refused --exec
+check a_command_that_is_piped_onward_is_refused --exec-batch
+check a_command_that_is_piped_onward_is_refused --exec-all
+check a_program_that_starts_after_the_command_is_noticed
+check a_command_may_write_to_a_log_or_to_its_caller
 check a_torn_record_is_ended_before_the_next_run_repeats_it lines '\n'
 check a_torn_record_is_ended_before_the_next_run_repeats_it nul '\0'
 check a_full_disk_leaves_no_torn_record lines

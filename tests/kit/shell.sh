@@ -20,9 +20,11 @@ check() {
 		trap 'echo "FAIL line $LINENO: $BASH_COMMAND"' ERR
 		trap 'jobs -p | xargs -r kill -KILL 2>/dev/null || :' EXIT
 		cd "$directory"
+		[ ! -p /dev/stdout ] || exec >"$directory.out"	# With a checkpoint, the tool refuses to inherit a pipe to a pager.
 		"$@"
 	)
 	status=$?
+	[ ! -e "$directory.out" ] || cat "$directory.out"
 	if [ $status -ne 0 ]; then
 		tail -n 10 "$directory"/*.err 2>/dev/null
 		echo "$0:1:F:shell:$*:0: failed"

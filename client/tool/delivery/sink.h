@@ -7,7 +7,7 @@
  *   --exec-batch         when the batch's command has succeeded
  *   --exec-all           when the one command has succeeded, after the whole run
  *
- * Knows no subscription.
+ * A command whose output is piped to another program needs --allow-pipe too. Knows no subscription.
  */
 #ifndef CLIENT_SINK_H
 #define CLIENT_SINK_H
