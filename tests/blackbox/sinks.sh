@@ -203,6 +203,29 @@ bash_hides_no_failure() {
 	stop_broker
 }
 
+# The output of seq exceeds a pipe, so head ends first.
+a_broken_pipeline_is_explained_without_a_seek() {
+	local advice
+	start_with 3
+	has_status 10 job --exec-batch 'set -o pipefail; seq 500000 | head -n 1' t >out
+	said SIGPIPE
+	has_status 1 said seek
+	advice=$(quote 'A | {.*}')
+	advice=${advice/A/seq 500000}
+	[ "$(job --exec-batch "set -o pipefail; ${advice/B/head -n 1}" t)" = 1 ]
+	positions_are 3
+	stop_broker
+}
+
+a_closed_output_is_explained_without_a_seek() {
+	start_with 3
+	has_status 10 job --allow-pipe --exec 'seq 500000' t | true
+	said 'the reader of standard output has ended'
+	has_status 1 said seek
+	positions_are 0
+	stop_broker
+}
+
 # a_partly_read_input_is_a_failure OPTION
 a_partly_read_input_is_a_failure() {
 	local advice
@@ -424,6 +447,8 @@ check a_hidden_pipeline_needs_pipefail_too $'cat >note <<END\nit\'s late\nEND\nf
 check bash_hides_no_failure 'set -o pipefail; id=$(false; echo sent)'
 check bash_hides_no_failure 'false | cat; set -o pipefail'
 check bash_hides_no_failure $'set -u # no pipefail\nfalse | cat'
+check a_broken_pipeline_is_explained_without_a_seek
+check a_closed_output_is_explained_without_a_seek
 check a_partly_read_input_is_a_failure --exec-batch
 check a_partly_read_input_is_a_failure --exec-all
 check a_record_repeats_only_if_its_command_got_the_signal_too
