@@ -340,6 +340,19 @@ starts_no_command() {
 	positions_are 0
 }
 
+a_record_of_several_lines_starts_no_command() {
+	start_with 2
+	printf '{\n}' | logbroker produce --framing none t
+	starts_no_command 2 job
+	said 'offset 2 has several lines'
+	for advice in '--framing nul' '-o jsonl' '--framing lines'; do
+		said "$advice"
+		eval "logbroker consume $advice --exec-all cat t | cmp - <(logbroker consume $advice t)"
+	done
+	[ "$(job -n 2 --exec-all xargs t)" = '1 2' ]
+	stop_broker
+}
+
 a_signal_starts_no_command() {
 	start_with 3
 	(await grep -qs 'waiting for more records' job.err && kill "$(<pid)") &
@@ -459,6 +472,7 @@ check a_slow_command_takes_turns_between_partitions
 check one_command_gets_all_partitions_from_a_file_without_a_name
 check the_example_of_the_help_gets_an_empty_input_after_an_empty_run
 check a_failed_first_run_keeps_its_start_and_nothing_more
+check a_record_of_several_lines_starts_no_command
 check a_signal_starts_no_command
 check a_full_disk_starts_no_command
 check a_gap_starts_no_command_and_gets_no_advice_to_seek
