@@ -278,9 +278,10 @@ a_follower_of_small_batches_saves_once_a_second() {
 	stop_broker
 }
 
+# a_follower_that_lingers_saves_each_batch TIME
 a_follower_that_lingers_saves_each_batch() {
 	start_with 1
-	count_saves --linger 1ms
+	count_saves --linger "$1"
 	[ "$(<saves)" -eq 20 ]
 	stop_broker
 }
@@ -467,7 +468,8 @@ check a_partly_read_input_is_a_failure --exec-all
 check a_record_repeats_only_if_its_command_got_the_signal_too
 check a_signal_that_was_ignored_at_the_start_repeats_the_record_too
 check a_follower_of_small_batches_saves_once_a_second
-check a_follower_that_lingers_saves_each_batch
+check a_follower_that_lingers_saves_each_batch 1ms
+check a_follower_that_lingers_saves_each_batch 0
 check a_slow_command_takes_turns_between_partitions
 check one_command_gets_all_partitions_from_a_file_without_a_name
 check the_example_of_the_help_gets_an_empty_input_after_an_empty_run
