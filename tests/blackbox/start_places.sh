@@ -262,6 +262,7 @@ refuses() {
 	has_status "$2" timeout 20 logbroker consume --checkpoint pos --since "$(day "$1")" --until "$(day $(($1 + 1)))" \
 	    "${@:4}" t >out 2>job.err
 	grep -qF -e "$3" job.err
+	has_status 1 grep resuming job.err
 	[ ! -s out ]
 	[ "$(list_files)" = "$before" ]
 }
