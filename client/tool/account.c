@@ -75,6 +75,13 @@ skip_refused(struct produce *produce, const struct underway_record *record)
 	produce->refused++;
 }
 
+/* STORAGE_FAILURE does not show if a write or only its flush has failed. The protocol treats an unknown code like it. */
+bool
+account_may_be_stored(int code)
+{
+	return code == LB_OUTCOME_UNKNOWN || code == LB_STORAGE_FAILURE || code > LB_OFFSET_MISMATCH;
+}
+
 void
 account_say_refusal(struct produce *produce)
 {
@@ -88,9 +95,9 @@ account_say_refusal(struct produce *produce)
 	if (refusal->code == LB_RECORD_TOO_LARGE)
 		snprintf(largest, sizeof(largest), "; the largest is record %" PRId64 " with %zu bytes", refusal->largest_number,
 		    refusal->largest);
-	tool_say("%s: topic %s partition %d: %" PRId64 " record%s refused, input record%s %" PRId64 "%s%s",
+	tool_say("%s: topic %s partition %d: %" PRId64 " record%s %s, input record%s %" PRId64 "%s%s",
 	    lb_code_name(refusal->code), produce->topic_name, refusal->partition, refusal->count, tool_plural(refusal->count),
-	    tool_plural(refusal->count), refusal->first, last,
+	    account_may_be_stored(refusal->code) ? "failed" : "refused", tool_plural(refusal->count), refusal->first, last,
 	    refusal->code == LB_STORAGE_FAILURE ? "; the disk may be full or failing; the broker's log says why" : largest);
 	produce->refusal.code = LB_OK;
 }
@@ -100,7 +107,10 @@ note_refusal(struct produce *produce, const struct underway_record *record, int3
 {
 	struct refusal *refusal = &produce->refusal;
 
-	produce->refused++;
+	if (account_may_be_stored(code))
+		produce->doubtful++;
+	else
+		produce->refused++;
 	/* Access rules apply to the whole topic, so report the refusal only once. */
 	if (code == LB_ACCESS_DENIED) {
 		if (!produce->denied)
@@ -218,7 +228,8 @@ account_take_receipt(void *context, const struct lb_receipt *receipt, const stru
 int64_t
 account_outstanding(const struct produce *produce)
 {
-	return produce->accepted - produce->acknowledged - produce->refused - produce->unknown - produce->not_sent;
+	return produce->accepted - produce->acknowledged - produce->refused - produce->doubtful - produce->unknown -
+	    produce->not_sent;
 }
 
 /* Prints the totals of a run that has failed or was interrupted. */
@@ -234,7 +245,10 @@ say_totals(const struct produce *produce)
 	}
 	/* Scripts read this line to resume, so its form is fixed. */
 	tool_say("%" PRId64 " records acknowledged, %" PRId64 " refused, %" PRId64 " sent without an answer, "
-	    "%" PRId64 " read and not sent", produce->acknowledged, produce->refused, produce->unknown, not_sent);
+	    "%" PRId64 " read and not sent", produce->acknowledged, produce->refused, produce->doubtful + produce->unknown,
+	    not_sent);
+	if (produce->doubtful > 0)
+		tool_say("the failed records count as sent without an answer, because they may or may not be in the log");
 	if (produce->unknown > 0)
 		tool_say("the first without an answer is input record %" PRId64 "; it may or may not be in the log",
 		    produce->first_unknown);

@@ -41,6 +41,7 @@ struct produce {
 	bool input_bad;			/* bad input has been reported */
 	bool ended;			/* all input has been read */
 	int64_t accepted, acknowledged, refused, unknown, not_sent;
+	int64_t doubtful;		/* the broker has answered with an error, but may have stored them */
 	int64_t first_unknown;
 	int64_t skipped;		/* bad records; they also count as refused or as not sent */
 	int64_t skip_said_ns;
@@ -55,6 +56,9 @@ struct produce {
 
 /* Sets the run that account_take_receipt updates. */
 void account_set_running(struct produce *produce);
+
+/* Returns true if a record that has failed with this code can still be in the log. */
+bool account_may_be_stored(int code);
 
 /* Counts a stored record, and prints its offset with --offsets. */
 void account_acknowledge(struct produce *produce, int32_t partition, int64_t offset);

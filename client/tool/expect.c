@@ -161,7 +161,7 @@ report_outcome(struct expect *expect)
 	if (code == LB_OK || code == LB_OFFSET_MISMATCH)
 		return code == LB_OK ? TOOL_DONE : report_mismatch(expect);
 	result = verb_report_failure(options, &expect->error);
-	if (code == LB_OUTCOME_UNKNOWN || code == LB_STORAGE_FAILURE || code > LB_OFFSET_MISMATCH)
+	if (account_may_be_stored(code))
 		tool_say("the outcome is unknown; repeat the same append until %s/%d has a record at offset %" PRId64
 		    ", then check if that record is yours", options->operands[0], options->partition, options->expected_offset);
 	else

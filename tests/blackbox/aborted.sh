@@ -27,6 +27,17 @@ an_append_is_refused() {
 	kill_broker
 }
 
+a_record_that_appears_later_is_not_counted_as_refused() {
+	abort_after_one_record
+	echo second | has_status 3 logbroker produce -a forced t/0 2>produce.err
+	grep -q ' 0 refused, 1 sent without an answer' produce.err
+	grep -q 'may or may not be in the log' produce.err
+	kill_broker
+	start_broker
+	[ "$(logbroker consume t/0 | xargs)" = 'first second' ]
+	stop_broker
+}
+
 an_append_is_acknowledged() {
 	abort_after_one_record "$1"
 	echo second | logbroker produce -a forced t/0
@@ -67,4 +78,5 @@ check an_append_to_a_segment_without_a_durable_name_is_refused
 check the_tool_fails backup another
 check the_tool_fails restore saved restored
 check the_tool_fails consume --checkpoint position t
+check a_record_that_appears_later_is_not_counted_as_refused
 finish
