@@ -14,7 +14,13 @@ const char *signature_wide_encoding(const void *start, size_t size);
 /* Returns the command that decompresses the data ("zcat"), or NULL if it is not compressed. */
 const char *signature_decompressor(const void *start, size_t size);
 
-/* Returns the name of a binary format ("Parquet"), or NULL. */
+/*
+ * Returns true if the first 512 bytes have a NUL, as those of most binary files do. Leading NULs do not count, because a log begins
+ * with a hole after copytruncate.
+ */
+bool signature_has_nul(const void *start, size_t size);
+
+/* Returns the name of a binary format whose long header of text can hide it from signature_has_nul ("PDF"), or NULL. */
 const char *signature_binary_format(const void *start, size_t size);
 
 #endif

@@ -381,7 +381,7 @@ gateway_stores() {
 }
 
 log_lines_with_binary_bytes_are_stored() {
-	gateway_stores 'GET / 200\n\x16\x03\x01\x00\xa5\x01 400\n' 2
+	gateway_stores 'GET / 200\n\x16\x03\x01\x00\xa5\x01 400\n' 2 -H 'Content-Type: text/plain'
 }
 
 an_ndjson_line_with_two_arrays_stays_a_record() {

@@ -43,11 +43,11 @@ run_printed_repair() {
 crash_after_recovery_point() {
 	configure a
 	start_broker
-	numbers 0 99 | logbroker produce a
+	numbers 0 99 | logbroker produce --framing lines a
 	stop_broker
 	cp data/a-0/*.index index
 	start_broker
-	numbers 100 199 | logbroker produce a
+	numbers 100 199 | logbroker produce --framing lines a
 	kill_broker
 	cp index "data/a-0/${segment%log}index"
 }
@@ -65,7 +65,7 @@ damage_after_the_recovery_point_keeps_the_partition_closed() {
 	cmp damaged data/a-0/$segment
 	run_printed_repair 6
 	start_broker
-	numbers 200 200 | logbroker produce a
+	numbers 200 200 | logbroker produce --framing lines a
 	logbroker consume a/0 --from 151 | cmp - <(numbers 151 200)
 	logbroker consume a/0 --from 0 --to 150 | cmp - <(numbers 0 149)
 	stop_broker

@@ -21,7 +21,7 @@ append() {
 # Each payload ends in a stored record, whose own payload is 123456789.
 append_nested() {
 	# shellcheck disable=SC2046 # one argument for each record
-	printf '%075d\0\0\0\x09\xe3\x06\x92\x83123456789\n' $(seq "$1" "$2") | logbroker produce -a forced t
+	printf '%075d\0\0\0\x09\xe3\x06\x92\x83123456789\n' $(seq "$1" "$2") | logbroker produce -a forced --framing lines t
 }
 
 has_journal() {

@@ -77,9 +77,30 @@ a_binary_file_is_refused_and_the_advice_keeps_it_whole() {
 	start_broker
 	printf 'ORC\n\x07\x12\x05\x08\xe8\x07P\0\n\x16' >in
 	has_status 2 logbroker produce t in 2>produce.err
-	grep -q '^logbroker: in: .* ORC .*--framing none' produce.err
+	grep -q '^logbroker: in: .* binary .*--framing none' produce.err
 	logbroker produce --framing none t in
 	logbroker consume --framing none t | cmp - in
+	stop_broker
+}
+
+names_that_end_in_nul_are_refused_and_the_advice_splits_them() {
+	start_broker
+	printf 'first\0second\0' >in
+	has_status 2 logbroker produce t in 2>produce.err
+	grep -q -e '--framing nul' produce.err
+	logbroker produce --framing nul t in
+	has_stored 'first second'
+	stop_broker
+}
+
+# a_log_may_have_nuls FORMAT: printf fills the format with a number.
+a_log_may_have_nuls() {
+	start_broker
+	# shellcheck disable=SC2059
+	printf "$1" 0 | tr ' ' '\0' >in
+	logbroker produce t in 2>produce.err
+	[ ! -s produce.err ]
+	logbroker consume t | cmp - in
 	stop_broker
 }
 
@@ -233,7 +254,12 @@ check input_that_is_not_lines_needs_the_option '\xfe\xff\0a\0\n' iconv
 check input_that_is_not_lines_needs_the_option '[\n  [\n    1\n  ]\n]\n' 'JSON array'
 check input_that_is_not_lines_needs_the_option '\xef\xbb\xbf[ {\r\n  "a" : 1\r\n} ]\r\n' 'JSON array'
 check input_that_is_not_lines_needs_the_option '{\n "order": 7\n}\n' 'JSON object.*jq -c.*--framing none'
+check input_that_is_not_lines_needs_the_option "$(printf %0511d 0)"'\0\n' binary
 check a_binary_file_is_refused_and_the_advice_keeps_it_whole
+check names_that_end_in_nul_are_refused_and_the_advice_splits_them
+check a_log_may_have_nuls '%100d\nnext\n'
+check a_log_may_have_nuls '%5000d\nnext\n'
+check a_log_may_have_nuls '%0512d \n'
 check an_export_keeps_its_partitions
 check the_members_choose '||b:1,b:2|' '"key":"\u0063"'
 check the_members_choose '||b:1,b:2|' '"key":"c","partition":null,"other":{"partition":1}'

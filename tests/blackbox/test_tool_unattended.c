@@ -37,7 +37,8 @@
 
 static const struct script scripts[] = {
 	{ "a line that is too long is skipped and counted",
-	    "(echo a; head -c 20000000 /dev/zero; echo; echo b) | logbroker produce --on-bad-record skip t; echo exit $?\n"
+	    "(echo a; head -c 20000000 /dev/zero; echo; echo b) |\n"
+	    "  logbroker produce --framing lines --on-bad-record skip t; echo exit $?\n"
 	    "logbroker consume t",
 	    "exit 7\na\nb\n", "1 bad record skipped" },
 	{ "malformed records are skipped with every framing that shows their end",
@@ -49,7 +50,8 @@ static const struct script scripts[] = {
 	    "logbroker: t: 1 bad record skipped\nlogbroker: t: 2 bad records skipped\nlogbroker: t: 2 bad records skipped\n"
 	    "logbroker: 0 records acknowledged, 0 refused, 0 sent without an answer, 0 read and not sent\na\nb\nc\nd\ne\n", NULL },
 	{ "a record that the broker finds too large is skipped",
-	    "(echo a; head -c 8388584 /dev/zero; echo; echo b) | logbroker produce --on-bad-record skip t; echo exit $?\n"
+	    "(echo a; head -c 8388584 /dev/zero; echo; echo b) |\n"
+	    "  logbroker produce --framing lines --on-bad-record skip t; echo exit $?\n"
 	    "logbroker consume t",
 	    "exit 7\na\nb\n", "record 2 with 8388584 bytes is too large" },
 	{ "without a timeout both ends wait for the broker",

@@ -255,6 +255,7 @@ END_TEST
 
 START_TEST(text_that_is_compressed_wide_or_binary_is_refused)
 {
+	static const char odd_log[] = "\x16\x03\x01\0\xa5 400\nGET / 200\n";
 	struct web web;
 
 	broker_start(&broker, &supervised);
@@ -265,7 +266,13 @@ START_TEST(text_that_is_compressed_wide_or_binary_is_refused)
 	web = web_open();
 	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", NULL, "\x89PNG\r\n\x1a\n\0\0", 10), 0);
 	web_expect(&web, 415, "framing=none");
-	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", NULL, "\x16\x03\x01\0\xa5 400\nGET / 200\n", 20), 0);
+	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", NULL, odd_log, sizeof(odd_log) - 1), 0);
+	web_expect(&web, 415, "?framing=lines");
+	ck_assert_int_eq(web_send(&web, "POST /topics/t/0?framing=lines", NULL, odd_log, sizeof(odd_log) - 1), 0);
+	web_expect(&web, 204, NULL);
+	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", "Content-Type: text/plain\r\n", odd_log, sizeof(odd_log) - 1), 0);
+	web_expect(&web, 204, NULL);
+	ck_assert_int_eq(web_send(&web, "POST /topics/t/0", NULL, "\0\0\0\0GET / 200\n", 14), 0);
 	web_expect(&web, 204, NULL);
 	web_close(&web);
 	session_end();

@@ -128,17 +128,19 @@ static const struct append_row {
 	{ "j/0", "Content-Type: application/jsonlines\r\n", BYTES("{}\n{}"), 204, "{}|{}|" },
 	{ "j/0", "Content-Type: application/geo+json\r\n", BYTES("{}\n{}"), 204, "{}\n{}|" },
 	{ "t/0", "Content-Type: application/stream+json\r\n", BYTES("{}\n{}"), 204, "{}\n{}|" },
-	/* Only a signature makes a body binary: */
+	/* Only a signature, or a NUL in a body without a type, makes it binary: */
 	{ "t/0", NULL, BYTES("GIF89a is old\n\xfc"), 204, "GIF89a is old|\xfc|" },
 	{ "t/0", NULL, BYTES("%PDF-1.7 is new"), 204, "%PDF-1.7 is new|" },
 	{ "t/0", NULL, BYTES("GIF87a\1\0\1\0"), 415, "framing=none" },
 	{ "t/0", NULL, BYTES("%PDF-1.7\n%\xe2\xe3"), 415, "framing=none" },
-	{ "t/0", NULL, BYTES("\xff\xd8\xff\xe0"), 415, "framing=none" },
+	{ "t/0", NULL, BYTES("\xff\xd8\xff\xe0\0\x10JFIF\0"), 415, "framing=none" },
 	{ "t/0", NULL, BYTES("\177ELF\2\1\1\0"), 415, "framing=none" },
-	{ "t/0", NULL, BYTES("PAR1\x15\x04\n"), 415, "framing=none" },
+	{ "t/0", NULL, BYTES("PAR1\x15\x04\x15\n\x4c\x15\x02\x15\0"), 415, "framing=none" },
 	{ "t/0", NULL, BYTES("Obj\x01\x04\x14" "avro\n"), 415, "framing=none" },
 	{ "t/0", NULL, BYTES("ORC\n\x07\x12\x05\x08\xe8\x07P\0"), 415, "framing=none" },
-	{ "t/0", TEXT, BYTES("\xff\xd8\xff\xe0\n"), 415, "framing=none" },
+	{ "t/0", NULL, BYTES("\0\0\0\x18" "ftypheic\0\0\0\0\n"), 415, "framing=none" },
+	{ "t/0", "Content-Type: application/x-www-form-urlencoded\r\n", BYTES("II*\0\x08\0\0\0\n"), 415, "framing=none" },
+	{ "t/0", TEXT, BYTES("%PDF-1.4 \n%\xe2\xe3"), 415, "framing=none" },
 	{ "t/0?framing=none", TEXT, BYTES("PAR1\x15\x04\nx"), 204, "PAR1\x15\x04\nx|" },
 	{ "t/0", NULL, BYTES("ORC\nPAR1\nObj\n"), 204, "ORC|PAR1|Obj|" },
 	/* Forms and charsets: */

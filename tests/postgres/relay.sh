@@ -181,7 +181,7 @@ records_of_others_are_passed_over() {
 	start_relay
 	await_empty_outbox
 	seq 6000 | logbroker produce -a forced orders/0
-	printf '\377\0\n{"id":"\n{"id":"%036d"}\n' 0 | logbroker produce -a forced orders/0
+	printf '\377\0\n{"id":"\n{"id":"%036d"}\n' 0 | logbroker produce -a forced --framing lines orders/0
 	insert 1 10 1
 	await_empty_outbox
 	stop_relay

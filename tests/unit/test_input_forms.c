@@ -100,6 +100,7 @@ END_TEST
 
 #define COMPRESSED(command) "the input looks compressed (pipe it through " command ")"
 #define BINARY(name) "the input looks like " name " (store it as one record with --framing none)"
+#define HAS_NUL "the input looks binary (store it as one record with --framing none, or split it at NULs with --framing nul)"
 #define ENCODED(name) "the input looks like " name " (pipe it through 'iconv -f " name " -t UTF-8')"
 
 static const struct {
@@ -115,10 +116,17 @@ static const struct {
 	{ FRAMING_JSONL, BYTES("\xff\xfe{\0\"\0"), ENCODED("UTF-16") },
 	{ FRAMING_JSONL, BYTES("[\0{\0\"\0"), ENCODED("UTF-16LE") },
 	{ FRAMING_LINES, BYTES("\xfe\xff\0a\0\n"), ENCODED("UTF-16") "|$" },
-	{ FRAMING_LINES, BYTES("PAR1\x15\x04\nx\n"), BINARY("Parquet") "|x|$" },
+	{ FRAMING_LINES, BYTES("PAR1\x15\x04\x15\x10\x4c\x15\x02\x15\0\nx\n"), HAS_NUL "|x|$" },
 	{ FRAMING_LINES, BYTES("Obj\x01\x04\x14" "avro\nx\n"), BINARY("Avro") "|x|$" },
-	{ FRAMING_LINES, BYTES("ORC\x13\0\0\nx\n"), BINARY("ORC") "|x|$" },
-	{ FRAMING_LINES, BYTES("\xff\xd8\xff\xe0\nx\n"), BINARY("JPEG") "|x|$" },
+	{ FRAMING_LINES, BYTES("ORC\x13\0\0\nx\n"), HAS_NUL "|x|$" },
+	{ FRAMING_LINES, BYTES("\xff\xd8\xff\xe0\0\x10JFIF\0\nx\n"), HAS_NUL "|x|$" },
+	{ FRAMING_LINES, BYTES("II*\0\x08\0\0\0\nx\n"), HAS_NUL "|x|$" },
+	{ FRAMING_LINES, BYTES("RIFF\n\x01\0\0WEBP\n"), HAS_NUL "|\x01|$" },
+	{ FRAMING_LINES, BYTES("\0\0\0\x18" "ftypheic\0\0\0\0\nx\n"), HAS_NUL "|x|$" },
+	{ FRAMING_LINES, BYTES("P*M\x18\x04\0\0\0\nx\n"), HAS_NUL "|x|$" },
+	{ FRAMING_LINES, BYTES("%PDF-1.4 \nx\n"), BINARY("PDF") "|x|$" },
+	{ FRAMING_LINES, BYTES("%PDF-1.4\r%\nx\n"), BINARY("PDF") "|x|$" },
+	{ FRAMING_LINES, BYTES("%PDF-1.4 %\nx\n"), BINARY("PDF") "|x|$" },
 	{ FRAMING_LINES, BYTES("PAR1 is a gene\n"), "PAR1 is a gene|$" },
 	{ FRAMING_LINES, BYTES("Object\n"), "Object|$" },
 	{ FRAMING_LINES, BYTES("ORC\nELF\n"), "ORC|ELF|$" },
