@@ -108,26 +108,15 @@ gone='logbroker_gone_follower_lag_records{topic="t",reader="a"}'
 warns FollowerGone 17 'a follower stays away from one record' "$gone" '_ 1x16'
 quiet FollowerGone 20 'a deployment takes ten minutes' "$gone" '100+100x9 stale'
 
-# The consumer reads partition 0. In some cases, the topic also has partition 1.
-total='logbroker_reader_lag_records{reader="a"}' idle='logbroker_reader_idle_seconds{reader="a"}'
-end1="$end{partition=\"1\"}"
-warns ReaderStuck 25 'a crash loop begins at minute 10 on a quiet topic' "$idle" 3x25 $end '7x9 8x15' "$total" '0x9 1x15'
-warns ReaderStuck 25 'a crash loop begins at minute 10 on a growing topic' "$idle" 3x25 $end 0+10x25 "$total" '0x9 1+10x15'
-warns ReaderStuck 15 'the restarts are five minutes apart' "$idle" "$(repeat 4 '30 stale _x3')" $end 50+10x15 \
-    "$total" "$(printf '%s stale _x3 ' 1 51 101 151)"
-quiet ReaderStuck 15 'a consumer waits at the end' "$idle" 0x15 $end 9x15 "$total" 0x15
-quiet ReaderStuck 15 'a slow consumer reads only one partition' "$idle" 3x15 $end 900+10x15 "$end1" 9x15 "$total" 500+9x15
-quiet ReaderStuck 15 'a follower lingers, so its lag is constant' "$idle" 3x15 $end 50+10x15 "$total" 15x15
-quiet ReaderStuck 30 'a batch or a linger takes 15 minutes' "$idle" '0+60x14 0+60x15' $end 900x30 "$total" '500x14 400x15'
-quiet ReaderStuck 18 'a slow consumer is missing for most of each batch' "$idle" "$(repeat 3 '0 stale _x4')" $end 900x18 \
-    "$total" "$(printf '%s stale _x4 ' 500 400 300)"
-quiet ReaderStuck 20 'a consumer is rewound' "$idle" 3x20 $end 9000+10x20 "$total" '1x4 9000-20x15'
+# tests/unit/test_stuck.c shows when this series exists.
+stuck='logbroker_stuck_follower_lag_records{topic="t",reader="a"}'
+warns ReaderStuck 12 'a follower stays at one record' "$stuck" '_ 1x11'
+warns ReaderStuck 20 'a follower is also gone between its restarts' "$stuck" 50+10x20 "$gone" "$(repeat 4 'stale 50x3')"
+quiet ReaderStuck 30 'a batch or a linger takes 15 minutes' "$stuck" '_x5 500x9 stale _x4 400x9 stale'
 
-# ReaderStuck misses these crash loops, because the computed position changes.
-warns ReaderFallingBehind 50 'a crash loop on a topic that grows during each scrape' "$idle" 3x50 $end 9+1000x50 $lag 1+1000x50 \
-    "$total" "$(for i in {0..50}; do printf '%s ' $((i * 1000 + 1 + i % 3)); done)"
-warns ReaderFallingBehind 50 'each restart advances another partition, and the stuck one grows every 15 minutes' "$idle" 3x50 \
-    $end '7x14 8x14 9x14 10x5' "$end1" 0+10x50 $lag '1x14 2x14 3x14 4x5' "$total" '1x14 2x14 3x14 4x5'
+warns ReaderFallingBehind 50 'a job fails at the same record of a busy topic' $end 9+1000x50 $lag 1+1000x50
+warns ReaderFallingBehind 50 'a job fails at the same record, and its partition grows every 15 minutes' \
+    $end '7x14 8x14 9x14 10x5' $lag '1x14 2x14 3x14 4x5'
 
 warns ReaderFallingBehind 50 'a slow reader is missing between its batches' $end 20000+100x50 \
     $lag "$(printf '%s 0 ' {20000..22500..100})"

@@ -8,7 +8,6 @@
 #   hung     hangs at the record "hang"
 #   halved   has two shares, and one is killed
 # Worker.java keeps up as java-quick, and python-quiet reads a topic without records.
-# python-crashing fails at the same record after each restart. The shipped rule LogbrokerReaderStuck must report only this one.
 #
 # A killed share is gone only after a minute, so all steps are one check.
 #
@@ -43,7 +42,6 @@ start_watched_broker() {
 	[topics]
 	orders = 4
 	quiet = 2
-	jobs = 2
 	[gateway]
 	listen = 127.0.0.1:9094
 	END
@@ -71,7 +69,7 @@ kill_process() {
 
 # Divides each duration in the rules by six.
 shorten_durations() {
-	sed -E 's/(for: |\[)([0-9]+)m/\1\20s/; s/:15s]/:2500ms]/; s|_seconds.* < [0-9]+|& / 6|'
+	sed -E 's/(for: |\[)([0-9]+)m/\1\20s/; s|_seconds.* < [0-9]+|& / 6|'
 }
 
 # print_rules NAME TOPIC: the manual's group for this consumer.
@@ -79,25 +77,10 @@ print_rules() {
 	print_manual_rules mailer | sed "1d; s/mailer/$1/; s/Mailer/${1/-/_}_/; s/orders/$2/"
 }
 
-print_stuck_rule() {
-	printf -- '- name: stuck\n  rules:\n'
-	sed -n '/alert: LogbrokerReaderStuck/,/^$/p' "$top/etc/prometheus-alerts.yml"
-}
-
-# The topic does not grow, so the position is the same at each scrape, however slow the machine is.
-run_crash_loop() {
-	logbroker produce jobs <<<crash
-	until [ -e reported ]; do
-		topic='jobs' start_consumer python-crashing
-		wait $! || sleep 5
-	done
-}
-
 start_prometheus() {
 	local name
 	{
 		echo groups:
-		print_stuck_rule
 		print_rules python-quiet quiet
 		for name in java-quick {go,node,python}-{quick,slow,hung,halved}; do
 			print_rules "$name" orders
@@ -230,8 +213,7 @@ restart_broker() {
 }
 
 only_faulty_consumers_raise_alerts_and_these_stay_on() {
-	local library loop manual='alertname!="LogbrokerReaderStuck"' stuck='alertname="LogbrokerReaderStuck",alertstate="firing"'
-	local firing="ALERTS{$manual,alertstate=\"firing\"}" faults=({go,node,python}_{slow_Late,{hung,halved}_HungOrAbsent})
+	local library firing='ALERTS{alertstate="firing"}' faults=({go,node,python}_{slow_Late,{hung,halved}_HungOrAbsent})
 	ip link set lo up
 	# With the flags of tests/libraries/run.py, both builds share Go's cache.
 	TMPDIR=$build env -C "$programs" go build -buildvcs=false -tags=netgo '-gcflags=all=-N -l -dwarf=false' -o "$go_consumer"
@@ -239,8 +221,6 @@ only_faulty_consumers_raise_alerts_and_these_stay_on() {
 	append 2000
 	start_consumers
 	cause_faults
-	run_crash_loop &
-	loop=$!
 	start_prometheus
 	# A hung consumer is gone a minute after its connection, so check its partitions first.
 	for library in "${libraries[@]}"; do
@@ -251,15 +231,11 @@ only_faulty_consumers_raise_alerts_and_these_stay_on() {
 	done
 	await_slowly query_gives "$firing" "${faults[@]}"
 	expect_rows
-	await_slowly query_gives "ALERTS{$stuck,reader='python-crashing'}" LogbrokerReaderStuck
-	touch reported
 	restart_broker
-	await_slowly query_gives "ALERTS{$manual}" "${faults[@]}"
-	query_gives "count_over_time(ALERTS{$stuck}[1h])" LogbrokerReaderStuck
+	await_slowly query_gives ALERTS "${faults[@]}"
 	query_gives "count_over_time(${firing}[1h])" "${faults[@]}"
 	# ALERTS_FOR_STATE is the time at which an alert began, so it changes after a gap.
 	query_gives "$firing and on (alertname) changes((ALERTS_FOR_STATE and on (alertname) $firing)[1h:1s]) == 0" "${faults[@]}"
-	wait $loop
 	stop_broker
 }
 

@@ -107,14 +107,20 @@ broker_and_tool_write_valid_metrics() {
 	printf 'show_readers = yes\nmax_backup_age = 5min\n[topics]\nt = 2\n[gateway]\nlisten = 127.0.0.1:0\n' >>broker.ini
 	mkdir data
 	echo "t 1 dead\"\\ 0 $EPOCHSECONDS" >data/followers.seen
-	logsupervisor -f broker.ini 2>broker.err &
+	pass_time 0
+	supervisor_with_fake_clock -f broker.ini 2>broker.err &
 	broker=$!
 	await grep -qs '^gateway:' broker.err
-	await curl -fs --noproxy '*' "http://$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)/topics/t/records?reader=a"
-	curl -fsS --noproxy '*' --unix-socket control.sock -X POST 'http://localhost/backup?copied_bytes=1&total_bytes=2'
 	local address name=$'a "b"\n\\\xff'
 	address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' broker.err)
 	logbroker -b "$address" produce t/1 <<<unread
+	for _ in {0..6}; do
+		pass_time 50
+		await curl -fso /dev/null --noproxy '*' -H 'Logbroker-Reader-Ends: no' \
+		    "http://$(sed -n 's/^gateway: address=\([^ ]*\).*/\1/p' broker.err)/topics/t/records?reader=a&limit=1"
+		logbroker clients >clients.err
+	done
+	curl -fsS --noproxy '*' --unix-socket control.sock -X POST 'http://localhost/backup?copied_bytes=1&total_bytes=2'
 	curl -fsS --noproxy '*' -o "$metrics" "http://$(sed -n 's/^ready:.* http=\([^ ]*\).*/\1/p' broker.err)/metrics"
 	printf 'logbroker checkpoint 1\ntopic t\npartition 0 0\npartition 1 0\nend\n' | tee plain >"$name"
 	sed 's/^partition 1 0/partition 1 9/' plain >beyond
@@ -272,11 +278,11 @@ is_unlisted_a_minute_later() {
 	logbroker clients --summary -o json | jq -e "all(.reader != \"$1\")" >/dev/null
 }
 
-# follower_alerts_are 'STATE: SUMMARY'
+# follower_alerts_are 'STATE: SUMMARY'...: those of $alert.
 follower_alerts_are() {
 	curl -fs --noproxy '*' "http://${address%:*}:9090/api/v1/alerts" |
-	    jq -r '.data.alerts[] | select(.labels.alertname == "LogbrokerFollowerGone") | "\(.state): \(.annotations.summary)"' \
-	    >alerts.err && [ "$(<alerts.err)" = "$1" ]
+	    jq -r --arg name "$alert" '.data.alerts[] | select(.labels.alertname == $name) | "\(.state): \(.annotations.summary)"' |
+	    sort >alerts.err && [ "$(<alerts.err)" = "$(printf '%s\n' "$@")" ]
 }
 
 supervisor_with_pages() {
@@ -284,15 +290,14 @@ supervisor_with_pages() {
 	supervisor_with_fake_clock "$@"
 }
 
-# The broker's clocks are fake, but that of Prometheus is not. So the rule waits for 2 seconds instead of 15 minutes.
-prometheus_alerts_for_a_dead_follower_and_not_for_a_nightly_job() {
-	local address='' url host follower
+# The broker's clocks are fake, but that of Prometheus is not. So the rule $alert waits for 2 seconds instead of minutes.
+start_broker_and_prometheus() {
 	pass_time 0
 	topics=$'orders = 2\n[gateway]\nlisten = 127.0.0.1:0' broker_keys='show_readers = yes' supervisor=supervisor_with_pages \
 	    start_broker
 	await grep -q '^gateway:' broker.err
 	url=http://$(grep -oP '^gateway: address=\K\S+' broker.err)/topics/orders host=${address%:*}
-	sed '/alert: LogbrokerFollowerGone/,/for:/ s/for: 15m/for: 2s/' "$rules" >rules.yml
+	sed "/alert: $alert/,/for:/ s/for: .*/for: 2s/" "$rules" >rules.yml
 	cat >prometheus.yml <<-END
 	global: {scrape_interval: 1s, evaluation_interval: 200ms}
 	rule_files: [rules.yml]
@@ -300,6 +305,11 @@ prometheus_alerts_for_a_dead_follower_and_not_for_a_nightly_job() {
 	END
 	prometheus --config.file prometheus.yml --storage.tsdb.path tsdb --web.listen-address "$host:9090" 2>prometheus.err &
 	export PYTHONPATH=$top/client/python
+}
+
+prometheus_alerts_for_a_dead_follower_and_not_for_a_nightly_job() {
+	local address='' alert=LogbrokerFollowerGone url host follower
+	start_broker_and_prometheus
 	python3 -B "$top/tests/alerts/programs/consumer.py" "$url" mailer quick 0 1 2>mailer.err &
 	follower=$!
 	for _ in {1..45}; do
@@ -317,6 +327,34 @@ prometheus_alerts_for_a_dead_follower_and_not_for_a_nightly_job() {
 	await follower_alerts_are "firing: mailer is gone, with 7 unread records in orders on $host:9093"
 	logbroker clients --forget mailer >forget.err
 	await follower_alerts_are ''
+	stop_broker
+}
+
+# run_until_crash NAME: a consumer that exits at the record "crash".
+run_until_crash() {
+	has_status 1 python3 -B "$top/tests/alerts/programs/consumer.py" "$url" "$1" crashing 0 1 2>"$1.err"
+	logbroker clients >clients.err	# the supervisor must see it before the clock steps
+}
+
+has_both_series() {
+	[ "$(curl -fs --noproxy '*' "http://$host:9093/metrics" | grep -c ^logbroker_stuck_follower_lag_records)" -eq 2 ]
+}
+
+# The broker's last 300 seconds are a whole period of the slow loop. Its series has no gap, so the rule's real delay would pass too.
+prometheus_alerts_for_restarts_every_10_and_every_300_seconds() {
+	local address='' alert=LogbrokerReaderStuck url host second
+	start_broker_and_prometheus
+	logbroker produce orders/0 <<<crash
+	for ((second = 0; second <= 700; second += 10)); do
+		run_until_crash every-10
+		[ $((second % 300)) -ne 0 ] || run_until_crash every-300
+		[ $second -lt 400 ] || has_both_series
+		pass_time 10
+	done
+	await follower_alerts_are "firing: every-"{10,300}" does not move, with 1 unread records in orders on $host:9093"
+	logbroker seek --checkpoint every-10 orders/0 --to 1 --apply >seek.err 2>&1
+	python3 -B "$top/tests/alerts/programs/consumer.py" "$url" every-10 crashing 0 1 2>every-10.err &
+	await follower_alerts_are "firing: every-300 does not move, with 1 unread records in orders on $host:9093"
 	stop_broker
 }
 
@@ -373,6 +411,7 @@ check a_restart_or_a_long_linger_raises_no_alert
 check the_manuals_rules_notice_a_missing_report
 check prometheus_alerts_for_a_stopped_job_and_not_for_a_quiet_topic
 check prometheus_alerts_for_a_dead_follower_and_not_for_a_nightly_job
+check prometheus_alerts_for_restarts_every_10_and_every_300_seconds
 check rules_use_only_real_names
 check dashboard_uses_only_real_names
 finish
