@@ -117,7 +117,8 @@ one_hung_share_of_three_is_reported_and_is_not_gone() {
 	done
 	await eval "request mailer no 0:10,3:0,6:0; request mailer no 2:0,5:10; read -t 0 -u $idle"
 	step 61
-	await shows status '^NOTICE +follower mailer has not moved in partition 1 and 2 more for 1.min, with 600 unread records in t$'
+	await shows status \
+	    '^NOTICE +follower mailer has not moved in partition 1 and 2 more for 1.min, with 600 unread records in t$'
 	stop_broker
 }
 
@@ -126,7 +127,8 @@ ten_minutes_name_no_slow_reader_no_follower_without_a_lag_and_no_job() {
 	start
 	request nightly yes 0:0
 	for ((records = 0; records <= 165; records += 15)); do
-		request slow no "0:$((records < 100 ? records : 100)),1:$((records < 100 ? 0 : records - 100))$(printf ,%d:0 {2..7})"
+		first=$((records < 100 ? records : 100))
+		request slow no "0:$first,1:$((records - first))$(printf ,%d:0 {2..7})"
 		request quick no 0:200,1:200
 		request failing yes 0:0
 		stuck_are
@@ -152,7 +154,8 @@ the_tool_is_stuck_if_its_command_hangs_or_fails_but_not_if_it_is_slow_or_has_an_
 	    --exec 'cat >/dev/null; while [ ! -e "go-$LOGBROKER_OFFSET" ] && kill -0 $PPID; do sleep 0.2; done' 2>slow.err &
 	readers+=($!)
 	for offset in 0 1 2 3; do
-		await eval 'has_status 7 logbroker follow u --from earliest --checkpoint loop --exec false 2>loop.err; has_lag loop 9'
+		await eval 'has_status 7 logbroker follow u --from earliest --checkpoint loop --exec false 2>loop.err
+		    has_lag loop 9'
 		await eval 'has_status 7 logbroker consume u --checkpoint job --exec false 2>job.err; has_lag job 9'
 		await has_lag hung 9
 		await has_lag slow $((9 - offset))

@@ -47,7 +47,8 @@ the_tool_prints_the_sums() {
 		t 30 2 of 4 0.0 0s billing
 		u 0 1 of 1 0.0 0s (unnamed)
 	END
-	[[ $(logbroker clients --summary -o json t) =~ ^"[$row"'"idle_seconds":'[0-9.]+',"overtaken":false,"gone":false,"stuck":false}]'$ ]]
+	[[ $(logbroker clients --summary -o json t) =~ \
+	    ^"[$row"'"idle_seconds":'[0-9.]+',"overtaken":false,"gone":false,"stuck":false}]'$ ]]
 	[[ $(logbroker clients --summary -o jsonl u) == '{"topic":"u","reader":null,'* ]]
 	has_status 3 logbroker clients --summary typo 2>typo.err
 }
@@ -84,7 +85,8 @@ a_named_reader_that_left_with_a_lag_stays_until_it_returns() {
 	get gateway 'topics/t/0?offset=10&reader=done' >records
 	await shows status.json '"reader":"done"'
 	kill -KILL "$(grep -oP '"gateway":.*?"pid":\K[0-9]+' page.err)"
-	await shows status.json '"consumers":\[\{"topic":"t","reader":"billing","lag":30,"partitions":0,[^}]*"gone":true,"stuck":false\}\]'
+	await shows status.json \
+	    '"consumers":\[\{"topic":"t","reader":"billing","lag":30,"partitions":0,[^}]*"gone":true,"stuck":false\}\]'
 	logbroker produce t/1 <<<later
 	shows metrics '^logbroker_reader_lag_records\{topic="t",reader="billing"\} 31$'
 	shows metrics '^logbroker_partition_reader_lag_records\{topic="t",partition="1"\} 21$'
