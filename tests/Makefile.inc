@@ -49,7 +49,7 @@ EXTRA_DIST += %D%/from_kafka
 # The browser tests of the live page; ./runtests page runs them.
 EXTRA_DIST += %D%/page/.npmrc %D%/page/package.json %D%/page/package-lock.json %D%/page/eslint.config.js \
 	%D%/page/tools.sh %D%/page/run.sh %D%/page/broker.js %D%/page/browser.js %D%/page/forecast.test.js %D%/page/page.test.js \
-	%D%/page/drill.sh %D%/page/drill.js supervisor/status/live/package.json
+	%D%/page/stuck.test.js %D%/page/drill.sh %D%/page/drill.js supervisor/status/live/package.json
 
 # Tests mostly wait, so six at a time keep two processors busy. If make was given -j, that number holds.
 AM_MAKEFLAGS = $$(case " $${MAKEFLAGS%%-- *}" in (*" -j"*) ;; (*) echo -j6 ;; esac)

@@ -77,8 +77,9 @@ export class Broker {
 	async restartWithFakeClocks() {
 		await this.stop();
 		await this.passTime(0);
-		await this.start({ env: { ...process.env, LD_PRELOAD: `${build}/tests/faults/wallclock.so`,
-			WALLCLOCK_FILE: `${this.directory}/clock`, CLOCKHOLD_FILE: `${this.directory}/clockhold` } });
+		this.fakeClocks = { ...process.env, LD_PRELOAD: `${build}/tests/faults/wallclock.so`,
+			WALLCLOCK_FILE: `${this.directory}/clock`, CLOCKHOLD_FILE: `${this.directory}/clockhold` };
+		await this.start({ env: this.fakeClocks });
 	}
 
 	/** @param {number} seconds */
@@ -92,21 +93,28 @@ export class Broker {
 	}
 
 	/**
-	 * Starts a consumer of the library for Node.js, which ends with the test.
+	 * Starts a consumer of the library for Node.js, which ends with the test. It has the broker's clocks.
 	 * @param {import("node:test").TestContext} test
 	 * @param {string} name
 	 * @param {string} topic
-	 * @param {{until?: string}} options
+	 * @param {{until?: string, share?: number[]}} options
+	 * @param {(record: {partition: number}) => unknown} handle It runs in the consumer's process, from its source text.
 	 */
-	async consume(test, name, topic, options = {}) {
-		const { gateway } = await (await fetch(`${this.url}status.json`)).json();
+	async consume(test, name, topic, options = {}, handle = () => {}) {
+		const { gateway } = await this.readStatus();
 		const library = `${import.meta.dirname}/../../client/node/index.cjs`;
 		const program = `const [, library, url, directory, options] = process.argv;
-			new (require(library).Topic)(url).consumer(directory, JSON.parse(options)).run(() => {});`;
+			setInterval(() => {}, 50).unref(); // The timers notice a step of the clock only when the loop turns.
+			new (require(library).Topic)(url).consumer(directory, JSON.parse(options)).run(${handle});`;
 		const consumer = spawn(process.execPath, ["-e", program, library, `http://${gateway.listen[0]}/topics/${topic}`,
-			`${this.directory}/${name}`, JSON.stringify(options)], { stdio: "ignore" });
+			`${this.directory}/${name}`, JSON.stringify(options)],
+		{ env: this.fakeClocks, stdio: ["ignore", "ignore", "ignore", "ipc"] });
 		test.after(() => consumer.kill("SIGKILL"));
 		return consumer;
+	}
+
+	async readStatus() {
+		return (await fetch(`${this.url}status.json`)).json();
 	}
 
 	async speedUpDisk() {
@@ -138,7 +146,7 @@ export class Broker {
 	 * @param {number[]} offsets By partition.
 	 */
 	async read(reader, topic, offsets) {
-		const { gateway } = await (await fetch(`${this.url}status.json`)).json();
+		const { gateway } = await this.readStatus();
 		for (const [partition, offset] of offsets.entries()) {
 			const url = `http://${gateway.listen[0]}/topics/${topic}/${partition}`;
 			await (await fetch(`${url}?offset=${offset}&limit=1&reader=${reader}`)).text();

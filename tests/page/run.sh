@@ -9,7 +9,7 @@ CHROMIUM=$(command -v "${CHROMIUM:-chromium}") || { echo "error: no browser; ins
 export LOGBROKER_BUILD CHROMIUM
 "$here/tools.sh"
 # ./runtests reads failures and sums in the format of Check.
-timeout 300 node --test --test-reporter=tap "$here"/*.test.js | awk '
+timeout 600 node --test --test-reporter=tap "$here"/*.test.js | awk '
 	{ print (/^ *not ok/ ? "FAIL " : "") $0 }
 	/^# tests / { tests = $3 }
 	/^# pass / { printf "%d%%: Checks: %d, Failures: %d, Errors: 0\n", 100 * $3 / tests, tests, tests - $3 }'
