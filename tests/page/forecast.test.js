@@ -31,7 +31,7 @@ for (const [name, logs, history, expected] of [
 ]) {
 	test(name, () => {
 		const status = { not_well: [], ready: true, data_free_bytes: 3600e3, workers: [], partitions: logs,
-			restart_pending: [], connections: {}, gone_followers: [] };
+			restart_pending: [], connections: {}, gone_followers: [], stuck_followers: [] };
 		const snapshot = { status, logs, history: { written_ms: 300000, samples: [], ...history } };
 		const forecast = forecastDisk(snapshot);
 		assert.match(`${forecast.text} ${forecast.basis} ${judgeHealth(snapshot, forecast, [], []).sentence}`, expected);
@@ -47,7 +47,7 @@ for (const [name, cause, total, advice, state] of [
 ]) {
 	test(name, () => {
 		const status = { not_well: [], ready: true, data_free_bytes: 2 ** 20, workers: [], restart_pending: [],
-			connections: {}, gone_followers: [] };
+			connections: {}, gone_followers: [], stuck_followers: [] };
 		const history = { written_ms: 0, data_total_bytes: total - 5 + 2 ** 20 };
 		const snapshot = { status, history, logs: [{ writes_refused: cause }] };
 		const big = { name: "big", size: 900, shown: { text: "open", tone: "good" } };
@@ -61,14 +61,14 @@ for (const [name, cause, total, advice, state] of [
 
 test("an error in broker.ini is a warning", () => {
 	const status = { not_well: [], ready: true, data_free_bytes: 2 ** 40, workers: [], restart_pending: [], connections: {},
-		config_invalid: true, gone_followers: [] };
+		config_invalid: true, gone_followers: [], stuck_followers: [] };
 	const snapshot = { status, history: { written_ms: 0, samples: [] }, logs: [] };
 	assert.match(judgeHealth(snapshot, forecastDisk(snapshot), [], []).sentence, /broker.ini has an error/);
 });
 
 test("a full second disk is not blamed on data_dir", () => {
 	const status = { not_well: [], ready: true, data_free_bytes: 72 * 2 ** 30, workers: [], restart_pending: [],
-		connections: {}, gone_followers: [] };
+		connections: {}, gone_followers: [], stuck_followers: [] };
 	const history = { written_ms: 0, data_total_bytes: 100 * 2 ** 30 };
 	const snapshot = { status, history, logs: [{ writes_refused: "space" }] };
 	const topics = [{ name: "linked", size: 5, shown: { tone: "bad" } }];
@@ -79,7 +79,7 @@ test("a full second disk is not blamed on data_dir", () => {
 
 test("under 1 MiB free, the users of the space are named before any refusal", () => {
 	const status = { not_well: [], ready: true, data_free_bytes: 2 ** 20 - 1, workers: [], partitions: [],
-		restart_pending: [], connections: {}, gone_followers: [] };
+		restart_pending: [], connections: {}, gone_followers: [], stuck_followers: [] };
 	const snapshot = { status, history: { written_ms: 0 }, logs: [] };
 	const topics = [{ name: "big", size: 900, shown: { tone: "good" } }];
 	const health = judgeHealth(snapshot, forecastDisk(snapshot), topics, listSpaceUsers(snapshot, topics));
