@@ -11,6 +11,7 @@ enum { BODY_MAX_BYTES = 16 * 1024 * 1024 };
 struct body {
 	struct buffer buffer;
 	int form;
+	bool has_nul_delimiter;		/* the sender's key_delim has a NUL */
 	int64_t record_count;		/* from body_visit or body_check */
 	bool has_routes;		/* likewise: a record of jsonl names its key or partition */
 	struct json_cursor cursor;	/* at the first record that is not stored yet; other forms use only `at` */
