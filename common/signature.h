@@ -20,7 +20,7 @@ const char *signature_decompressor(const void *start, size_t size);
  */
 bool signature_has_nul(const void *start, size_t size);
 
-/* Returns the name of a binary format whose long header of text can hide it from signature_has_nul ("PDF"), or NULL. */
+/* Returns the name of a binary format ("Parquet"), or NULL. */
 const char *signature_binary_format(const void *start, size_t size);
 
 #endif

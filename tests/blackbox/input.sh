@@ -77,7 +77,7 @@ a_binary_file_is_refused_and_the_advice_keeps_it_whole() {
 	start_broker
 	printf 'ORC\n\x07\x12\x05\x08\xe8\x07P\0\n\x16' >in
 	has_status 2 logbroker produce t in 2>produce.err
-	grep -q '^logbroker: in: .* binary .*--framing none' produce.err
+	grep -q '^logbroker: in: .* ORC .*--framing none' produce.err
 	logbroker produce --framing none t in
 	logbroker consume --framing none t | cmp - in
 	stop_broker
