@@ -28,8 +28,8 @@ check_survey(struct recovery *r)
 		    TOPICS_KNOWN_NAME "/ to begin a new log",
 		    found, record_format_name(r->settings->record_format), found);
 	if (survey->verdict == SURVEY_ACTIVE_MISSING)
-		return refuse_log(r, "%s/%020" PRId64 ".log is missing, the log's active segment. %s" RESTORE_OR_REPAIR, r->name,
-		    survey->manifest.active_base, refuse_advise_rescue(r));
+		return refuse_log(r, "%s/%020" PRId64 ".log is missing, the log's active segment. " RESTORE_OR_REPAIR, r->name,
+		    survey->manifest.active_base);
 	if (survey->verdict == SURVEY_BEYOND_END)
 		return refuse_log(r, "%s/%020" PRId64 ".log begins beyond the log end, and the manifest does not list it. Nothing "
 		    "was changed. Move the file away, or restore the segments before it; then restart the broker", r->name,
@@ -139,15 +139,19 @@ fail:
 	return -1;
 }
 
+/* A move loses no unflushed record, so a log that lacks one is an old copy. */
 static int
 check_published(struct recovery *r, int64_t end)
 {
-	if (end >= r->needed_end)
+	bool is_moved = r->known->move != BOARD_NOT_MOVED && !r->only_looks;
+	int64_t needed_end = is_moved ? r->known->shown_end : r->needed_end;
+
+	if (end >= needed_end)
 		return 0;
 	return refuse_log(r, "the log on disk ends at offset %" PRId64 ", but %" PRId64 " had been %s: acknowledged records "
 	    "are lost. Nothing was changed. Restore the directory from a backup; or stop and start the whole broker to "
-	    "accept the loss", end, r->needed_end,
-	    start_rules[r->start].reaches == START_REACH_DURABLE_END ? "flushed" : "published");
+	    "accept the loss", end, needed_end,
+	    start_rules[r->start].reaches == START_REACH_DURABLE_END && !is_moved ? "flushed" : "published");
 }
 
 /* Returns the end of the run in which the segment's valid records end, or -1. On a full disk, a replay may stop inside its run. */

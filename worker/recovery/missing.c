@@ -60,7 +60,7 @@ missing_check(struct recovery *r)
 		return refuse_log(r, "cannot read " TOPICS_KNOWN_NAME "/ in data_dir, which says whether this log is new or "
 		    "missing: %s%s", strerror(errno), r->short_of != 0 ? "" : "; fix this and restart the broker");
 	}
-	refuse_log(r, "its directory has no log, but had one before. %sStop the broker; then ", refuse_advise_rescue(r));
+	refuse_log(r, "its directory has no log, but had one before. Stop the broker; then ");
 	missing_advise(r->why, PARTITION_WHY_BYTES, recovery_name_data_dir(r), r->name, true, false);
 	return -1;
 }
@@ -71,7 +71,7 @@ missing_refuse_run(struct recovery *r, const struct journal_entry *run, const ch
 	bool is_listed = missing_is_listed(r->data_fd, r->name) == 1;
 
 	refuse_log(r, "its directory has no log, but %s holds its acknowledged offsets %" PRId64 " to %" PRId64
-	    ". %sStop the broker; then ", file, run->offset, run->end_offset - 1, refuse_advise_rescue(r));
+	    ". Stop the broker; then ", file, run->offset, run->end_offset - 1);
 	missing_advise(r->why, PARTITION_WHY_BYTES, recovery_name_data_dir(r), r->name, is_listed, true);
 	return -1;
 }

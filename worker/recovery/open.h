@@ -39,6 +39,8 @@ struct partition_known {
 	 * removed, and retention unlinks their remaining files. The watermark, shown_end, stays published until the log is open.
 	 */
 	int64_t log_start, durable_end, shown_end;
+	enum board_move move;		/* with START_FAILED; see moved.h */
+	uint32_t identity;		/* with a move: from partition_sum_identity */
 	/*
 	 * The state at a clean stop, which flushed everything; NULL: unknown. If the file still has that size and modification
 	 * time, recovery trusts the page cache, reads nothing after the end, and does not flush again.

@@ -20,14 +20,6 @@ int refuse_disk(struct recovery *r, int64_t base, const char *what);
 /* The log counts as failed. A flush is never simply repeated, because it could then succeed without writing anything. */
 int refuse_flush(struct recovery *r, int64_t base, const char *what);
 
-/* Returns a sentence that must precede the advice to stop, if a file is missing from a log that was open. Otherwise "". */
-static inline const char *
-refuse_advise_rescue(const struct recovery *r)
-{
-	return r->start != START_FAILED ? "" : "A stop loses the deleted files that are still open, so first see "
-	    "'Recover a deleted partition' in logbroker-operations(7). ";
-}
-
 /* A shortage at the first opening is no failure of the disk. A log that was open counts as failed, which keeps it readable. */
 static inline bool
 refuse_only_lacks(const struct recovery *r, int error)

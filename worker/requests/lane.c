@@ -136,7 +136,10 @@ lane_sweep_journals_again(struct worker *worker)
 		journal_set_drop_records(&worker->inherited);
 }
 
-/* The marker omits a log that has failed or could not be opened, so the next start recovers that one. */
+/*
+ * The marker omits a log that has failed or could not be opened, so the next start recovers that one. A moved log gets an entry
+ * with its end and one byte, which fits no segment. The next start then reports a shorter log in that place.
+ */
 void
 lane_leave_all(struct worker *worker)
 {
@@ -145,8 +148,11 @@ lane_leave_all(struct worker *worker)
 
 	for (int32_t i = 0; entries != NULL && i < worker->lane_count; i++) {
 		struct lane *lane = &worker->lanes[i];
+		int64_t end = board_get(&lane->slot->high_watermark);
 
-		if (lane->log == NULL || partition_leave(lane->log, &entries[count].state) != 0)
+		if (lane_find_move(lane) != BOARD_NOT_MOVED && end > 0)
+			entries[count].state = (struct stop_state){ .end = end, .position = 1, .file_bytes = 1 };
+		else if (lane->log == NULL || partition_leave(lane->log, &entries[count].state) != 0)
 			continue;
 		entries[count++].name = lane->name;
 	}

@@ -18,6 +18,7 @@
 #include "worker/requests/client.h"
 #include "worker/requests/hold.h"
 #include "worker/requests/jobs.h"
+#include "worker/requests/location.h"
 #include "worker/requests/pace.h"
 #include "worker/requests/rules.h"
 #include "worker/requests/trim.h"
@@ -55,6 +56,7 @@ struct lane {
 	struct partition *opened;	/* not NULL: takes the place of the failed `log` when that has no job under way */
 	struct backoff backoff;
 	struct log_limit opening_limit;
+	struct location_lane location;
 
 	/* Appends on their way to the file. */
 	uint8_t *staged;		/* records as they stand on disk, whole batches */
@@ -131,6 +133,15 @@ static inline bool
 lane_writable(const struct lane *lane)
 {
 	return lane->log != NULL && !partition_failed(lane->log);
+}
+
+/* Returns whether the lane's log has failed by a move, perhaps in an earlier worker. */
+static inline enum board_move
+lane_find_move(const struct lane *lane)
+{
+	if (atomic_load_explicit(&lane->slot->state, memory_order_acquire) != BOARD_FAILED)
+		return BOARD_NOT_MOVED;
+	return (enum board_move)atomic_load_explicit(&lane->slot->move, memory_order_relaxed);
 }
 
 /* Returns true if this worker's journal has records that are not flushed in the lane's segment. */

@@ -1,14 +1,22 @@
-/* Notices a data directory that was moved, replaced or mounted over; see location.h. */
+/* Notices a data directory or a log that was moved, replaced, removed or mounted over; see location.h. */
 #include "worker/requests/location.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
 #include <sys/stat.h>
 
 #include "common/lockfile.h"
+#include "worker/requests/flush.h"
+
+/* All workers together look up at most this many logs without new records in a second. */
+constexpr int QUIET_LOGS_PER_CHECK = 250;
+
+/* ---- The data directory ---- */
 
 static void
-run_check(struct job *job)
+look_up_data_dir(struct location *location)
 {
-	struct location *location = (struct location *)job;
 	const struct worker *worker = location->worker;
 	struct stat used, named;
 
@@ -22,12 +30,10 @@ run_check(struct job *job)
 }
 
 static void
-report_check(struct job *job)
+report_data_dir(const struct location *location)
 {
-	struct location *location = (struct location *)job;
 	const struct worker *worker = location->worker;
 
-	location->worker = NULL;
 	if (board_get(&worker->counters->data_dir) == location->found)
 		return;
 	if (location->found == BOARD_DATA_MOVED)
@@ -41,11 +47,124 @@ report_check(struct job *job)
 	board_set(&worker->counters->data_dir, location->found);
 }
 
-void
-location_check(struct location *location, const struct worker *worker)
+/* ---- The logs ---- */
+
+/*
+ * Follows the path as a start does. The open files keep its parts in the kernel's cache, so this reads no disk. It asks for no
+ * times, because that would make the next append dirty the inode. Other errors than a wrong path prove nothing.
+ */
+static bool
+is_displaced(const struct lane *lane)
 {
-	if (worker->number != 0 || location->worker != NULL)
+	const struct segment *segment = lane->location.segment;
+	char file[SEGMENT_NAME_BYTES], path[sizeof(lane->name) + sizeof(file)];
+	struct statx used, named;
+
+	segment_name(file, segment->base);
+	snprintf(path, sizeof(path), "%s/%s", lane->name, file);
+	if (statx(lane->worker->data_fd, path, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC, STATX_INO, &named) == -1)
+		return errno == ENOENT || errno == ENOTDIR || errno == ELOOP;
+	if (statx(segment->fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &used) == -1)
+		return false;
+	return used.stx_ino != named.stx_ino || used.stx_dev_major != named.stx_dev_major ||
+	    used.stx_dev_minor != named.stx_dev_minor;
+}
+
+/* Leaves a segment only in the lanes that are displaced. */
+static void
+look_up_logs(const struct location *location)
+{
+	for (struct lane *lane = location->lanes; lane != nullptr; lane = lane->location.next) {
+		if (is_displaced(lane))
+			continue;
+		segment_drop(lane->location.segment);
+		lane->location.segment = nullptr;
+	}
+}
+
+/*
+ * The broker itself takes the name from a segment only in or after a roll, or after it has released the log to another worker.
+ * In those cases the look-up does not count, and the next check repeats it.
+ */
+static bool
+is_look_up_current(const struct lane *lane)
+{
+	return lane->worker->state == WORKER_SERVING && lane_writable(lane) && lane->roll == nullptr &&
+	    partition_get_active(lane->log) == lane->location.segment;
+}
+
+static void
+fail_displaced(struct lane *lane)
+{
+	worker_begin_disk_call(lane->worker);
+	if (is_look_up_current(lane)) {
+		partition_fail_moved(lane->log);
+		flush_fail_partition(lane);
+	}
+	segment_drop(lane->location.segment);
+	worker_end_disk_call(lane->worker);
+	lane->location = (struct location_lane){ .watermark = -1 };
+}
+
+/* Chooses each log with new records, and the others in turn. */
+static void
+choose_logs(struct location *location, struct worker *worker)
+{
+	int64_t partitions = 0, turns;
+
+	for (int32_t group = 0; group < worker->topics.group_count; group++)
+		partitions += worker->topics.slot_counts[group];
+	turns = (partitions - 1) / QUIET_LOGS_PER_CHECK + 1;
+	location->turn = (location->turn + 1) % turns;
+	location->lanes = nullptr;
+	for (int32_t i = 0; i < worker->lane_count; i++) {
+		struct lane *lane = &worker->lanes[i];
+		int64_t watermark = board_get(&lane->slot->high_watermark);
+
+		if ((watermark == lane->location.watermark && i % turns != location->turn) || !lane_writable(lane))
+			continue;
+		lane->location = (struct location_lane){ partition_get_active(lane->log), location->lanes, watermark };
+		segment_hold(lane->location.segment);
+		location->lanes = lane;
+	}
+}
+
+/* ---- The job ---- */
+
+static void
+run_check(struct job *job)
+{
+	struct location *location = (struct location *)job;
+
+	if (location->worker->number == 0)
+		look_up_data_dir(location);
+	look_up_logs(location);
+}
+
+static void
+finish_check(struct job *job)
+{
+	struct location *location = (struct location *)job;
+
+	if (location->worker->number == 0)
+		report_data_dir(location);
+	for (struct lane *lane = location->lanes, *next; lane != nullptr; lane = next) {
+		next = lane->location.next;
+		if (lane->location.segment != nullptr)
+			fail_displaced(lane);
+	}
+	location->worker = nullptr;
+}
+
+void
+location_check(struct location *location, struct worker *worker)
+{
+	if (location->worker != nullptr)
 		return;
-	*location = (struct location){ .job = { run_check, report_check, NULL }, .worker = worker };
+	choose_logs(location, worker);
+	if (worker->number != 0 && location->lanes == nullptr)
+		return;
+	location->job = (struct job){ run_check, finish_check, nullptr };
+	location->worker = worker;
 	jobs_submit(worker->jobs, &location->job);
 }

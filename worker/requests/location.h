@@ -1,20 +1,33 @@
 /*
- * Checks that data_dir still names the locked directory, and reports the result in the log and on the board. Looking up a
- * path can wait for a disk, so worker 0 does it in a job, for the whole broker.
+ * Checks that a start would find the files in use. Looking up a path can wait for a disk, so a job does it.
+ *
+ * Each worker fails a log whose active segment has lost its path; recovery/moved.h says when it reopens. Worker 0 also checks
+ * that data_dir still names the locked directory, and reports the result in the log and on the board.
  */
 #ifndef WORKER_LOCATION_H
 #define WORKER_LOCATION_H
 
 #include "worker/requests/worker.h"
 
+struct segment;
+
+/* A lane's part. While a check runs, the job owns it. */
+struct location_lane {
+	struct segment *segment;	/* one reference, or NULL */
+	struct lane *next;		/* in the check */
+	int64_t watermark;		/* when the last look-up began */
+};
+
 /* Zero-initialise. */
 struct location {
 	struct job job;
 	const struct worker *worker;	/* NULL: no check is running */
 	enum board_data_dir found;
+	struct lane *lanes;		/* that the check looks up */
+	int64_t turn;			/* chooses among the logs without new records */
 };
 
-/* Starts a check unless one is running. Loop thread only. */
-void location_check(struct location *location, const struct worker *worker);
+/* Starts a check unless one is running. Call it every second. Loop thread only. */
+void location_check(struct location *location, struct worker *worker);
 
 #endif
