@@ -1103,9 +1103,9 @@ START_TEST(bug_B3_failed_barrier)
 	close(fd);
 	fd = session_connect();
 	ck_assert_int_eq(produce_seeded(fd, "t", neighbour, WIRE_FORCED, 3, 10), 0);
+	ck_assert(broker_wait_metric(&broker, "logbroker_partition_failed", NULL, 0, 30000));
 	ck_assert_int_eq(produce_seeded(fd, "t", 0, WIRE_FORCED, 3, 10), 0);
 	expect_stored(fd, &stored);
-	ck_assert(broker_wait_metric(&broker, "logbroker_partition_failed", NULL, 0, 30000));
 	expect_health(200, "ok");
 	session_disconnect(callers, CALLERS);
 	close(held);

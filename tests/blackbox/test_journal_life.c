@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "tests/kit/admin.h"
+#include "tests/kit/clockhold.h"
 #include "tests/kit/session.h"
 #include "worker/recovery/replay.h"
 
@@ -225,6 +226,33 @@ START_TEST(a_failed_log_is_reopened_from_the_journal)
 	ck_assert(broker_wait_log(&broker, "a-0: is open again", ADMIN_WAIT_MS));
 	ck_assert(broker_wait_log(&broker, "b-0: is open again", ADMIN_WAIT_MS));
 	check_and_stop();
+}
+END_TEST
+
+/* The gateway would answer that the refused record was not stored. */
+START_TEST(a_new_worker_waits_with_a_failed_log_and_serves_the_others)
+{
+	config.topics = "a = 1\nb = 1\nc = 1\n";
+	clockhold_stop();
+	clockhold_resume();
+	procs_start_with_badsync(&broker, &config);
+	broker.workers_may_die = true;
+	fd = session_connect();
+	produce_until_journaled();
+	clockhold_stop();
+	procs_let_barriers(&broker, "fail");
+	broker_thaw_worker(&broker, broker.workers[0]);
+	ck_assert_int_eq(wire_produce_one(fd, "a", 0, WIRE_FORCED, "x", 1, NULL), WIRE_STORAGE_FAILURE);
+	procs_let_barriers(&broker, "work");
+	admin_run(&broker, "logbroker restart-worker 0");
+	ck_assert_int_eq(wire_produce_one(fd, "c", 0, WIRE_FORCED, "x", 1, NULL), WIRE_OK);
+	ck_assert(broker_metric(&broker, "logbroker_partition_failed", "topic=\"a\"") == 1);
+	check_records();
+	clockhold_resume();
+	ck_assert(broker_wait_metric(&broker, "logbroker_partition_failed", NULL, 0, ADMIN_WAIT_MS));
+	ck_assert_int_eq(wire_produce_one(fd, "a", 0, WIRE_FORCED, "x", 1, NULL), WIRE_OK);
+	close(fd);
+	session_end();
 }
 END_TEST
 
@@ -499,6 +527,7 @@ main(void)
 	tcase_add_test(tests, a_trim_fails_until_a_damaged_journal_is_deleted);
 	tcase_add_test(tests, a_trim_fails_until_an_undeletable_journal_is_deleted);
 	tcase_add_test(tests, a_failed_log_is_reopened_from_the_journal);
+	tcase_add_test(tests, a_new_worker_waits_with_a_failed_log_and_serves_the_others);
 	tcase_add_test(tests, dump_beside_the_broker_has_each_acknowledged_record);
 	tcase_add_test(tests, a_removed_segment_refuses_the_next_append);
 	tcase_add_loop_test(tests, a_worker_reads_the_journal_of_another_only_if_partitions_have_moved, 0, 2);

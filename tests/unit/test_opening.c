@@ -433,6 +433,26 @@ START_TEST(what_can_be_read_is_read_until_a_failed_log_can_be_opened)
 }
 END_TEST
 
+/* The refused records are in the segment. `_i` is 1 if the worker only died during a flush. */
+START_TEST(a_new_worker_only_reads_a_log_that_has_just_failed)
+{
+	begin();
+	board(_i == 0 ? BOARD_FAILED : BOARD_OPEN, RECORDS - 1, RECORDS - 1, true);
+	board_set(&counters.reopen_ns, worker.now_ns + 1);
+	start();
+	ck_assert_int_eq(told_failed, _i == 0);
+	if (_i == 0) {
+		expect_board(BOARD_FAILED, RECORDS - 1, RECORDS - 1);
+		ck_assert(partition_failed(lane.log));
+		ck_assert_int_eq(partition_durable_end(lane.log), RECORDS - 1);
+		ck_assert_int_eq(board_get(&counters.storage_errors[BOARD_OPEN_LOG]), 0);
+		expect_try(1);
+	}
+	expect_board(BOARD_OPEN, RECORDS, RECORDS);
+	end();
+}
+END_TEST
+
 START_TEST(a_start_on_a_disk_that_fails_is_tried_again)
 {
 	begin();
@@ -503,6 +523,7 @@ main(void)
 	tcase_add_test(tests, a_failed_log_is_opened_again_until_it_works);
 	tcase_add_loop_test(tests, the_failed_log_stays_while_its_jobs_are_under_way, 0, 5);
 	tcase_add_loop_test(tests, what_can_be_read_is_read_until_a_failed_log_can_be_opened, 0, 2);
+	tcase_add_loop_test(tests, a_new_worker_only_reads_a_log_that_has_just_failed, 0, 2);
 	tcase_add_test(tests, a_start_on_a_disk_that_fails_is_tried_again);
 	tcase_add_loop_test(tests, a_start_without_memory_or_descriptors_is_tried_again, 0, 6);
 	tcase_add_loop_test(tests, a_worker_that_stops_tries_nothing, 0, 2);

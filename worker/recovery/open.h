@@ -39,6 +39,7 @@ struct partition_known {
 	 * removed, and retention unlinks their remaining files. The watermark, shown_end, stays published until the log is open.
 	 */
 	int64_t log_start, durable_end, shown_end;
+	bool only_reads;		/* with START_FAILED: skips replay and recovery, and ends with OPEN_FAILED */
 	enum board_move move;		/* with START_FAILED; see moved.h */
 	uint32_t identity;		/* with a move: from partition_sum_identity */
 	/*

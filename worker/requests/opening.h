@@ -6,6 +6,9 @@
  * A failed log is read up to its durable end until another one takes its place. Nothing but a log that could be opened
  * ends the state "failed" on the board, so that no later process believes the page cache.
  *
+ * A client takes a refusal for final if the partition is open soon after it. So a new worker opens a log that has just failed
+ * only for its readers, and reopens it after the backoff.
+ *
  * A log that awaits space counts as flushing on the board. It serves reads until a later attempt replaces it.
  */
 #ifndef WORKER_OPENING_H
