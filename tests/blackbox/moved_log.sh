@@ -154,7 +154,7 @@ the_brokers_own_work_is_no_move() {
 	LOGBROKER_TEST_WORKERS=1 fill $'c = 1\n[log]\nsegment_bytes = 4KiB\nretention_bytes = 8KiB'
 	for topic in a b; do
 		seq 3000 | logbroker produce --batch-records 300 $topic
-		logbroker backup saved >backup.err
+		logbroker backup saved >backup.err 2>&1
 		logbroker trim --all --apply $topic >trim.err 2>&1
 		seq 1000 | logbroker produce $topic
 		logbroker restart-worker --all >restart.err

@@ -13,6 +13,7 @@
 enum { BASE_DIGITS = 20, ANSWER_HEAD_BYTES = 10, WHY_BYTES = 256, USUAL_PAYLOAD = 120, LOG_START_POSITION = 32 };
 enum { LENGTH_BYTES = 4 };
 enum { ID_POSITION = 1, NUMBER_POSITION = 5 };	/* in a payload of at least the usual size */
+enum { NESTED_POSITION = 16, NESTED_PAYLOAD = 8 };	/* of a stored record inside some payloads of that size */
 
 /* A record in the tree. */
 struct node {
@@ -67,6 +68,8 @@ ledger_payload(int32_t id, int record, uint8_t *to, size_t *size)
 	for (size_t i = 0; i < *size; i++)
 		to[i] = (uint8_t)wire_random(&state);
 	to[0] |= 1;
+	if (*size == USUAL_PAYLOAD && wire_random(&state) % 2 == 0)
+		record_put(to + NESTED_POSITION, RECORD_CRC32C, to + USUAL_PAYLOAD - NESTED_PAYLOAD, NESTED_PAYLOAD);
 	if (id >= LEDGER_USUAL_FROM) {
 		wire_set_i32(to + ID_POSITION, id);
 		wire_set_i32(to + NUMBER_POSITION, record);
