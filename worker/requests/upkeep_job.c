@@ -37,9 +37,12 @@ upkeep_done(struct job *job)
 void
 upkeep_job_start(struct lane *lane, int64_t room_bytes)
 {
+	struct partition_upkeep upkeep;	/* mostly none is due, and the lane's own is not in the processor's cache */
+
 	if (!rules_may_start(lane, room_bytes > 0 ? JOB_UPKEEP : JOB_IDLE_UPKEEP) ||
-	    !partition_upkeep_begin(lane->log, room_bytes, lane->worker->now_ns, &lane->upkeep))
+	    !partition_upkeep_begin(lane->log, room_bytes, lane->worker->now_ns, &upkeep))
 		return;
+	lane->upkeep = upkeep;
 	lane->upkeep_running = true;
 	lane->upkeep_awaited = room_bytes > 0;
 	lane->upkeep_job = (struct job){ run_upkeep, upkeep_done, NULL };
