@@ -8,9 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/complete.h"
-#include "client/tool/init.h"
-#include "client/tool/verb.h"
+#include "client/tool/cli/complete.h"
+#include "client/tool/cli/init.h"
+#include "client/tool/cli/verb.h"
 
 static const struct verb verbs[] = {
 	{ "produce", "TOPIC [FILE...]", "send records, from files or standard input",

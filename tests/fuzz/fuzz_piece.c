@@ -7,9 +7,9 @@
 #include <stdlib.h>
 
 #include "client/shared/tool.h"
-#include "client/tool/continuous/label.h"
-#include "client/tool/continuous/positions.h"
-#include "client/tool/continuous/rebuild.h"
+#include "client/tool/continuous/format/label.h"
+#include "client/tool/continuous/format/positions.h"
+#include "client/tool/continuous/restore/rebuild.h"
 #include "tests/fuzz/fuzz_files.h"
 #include "tests/fuzz/fuzz_target.h"
 #include "worker/storage/scan.h"

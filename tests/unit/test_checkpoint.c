@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "client/shared/tool.h"
-#include "client/tool/checkpoint.h"
+#include "client/tool/positions/checkpoint.h"
 #include "tests/kit/unit.h"
 
 enum { PATH_BYTES = 64 };

@@ -1,7 +1,7 @@
-/* What the text of a command says: client/tool/delivery/line.c. */
+/* What the text of a command says: client/tool/consume/delivery/line.c. */
 #include <stdlib.h>
 
-#include "client/tool/delivery/line.h"
+#include "client/tool/consume/delivery/line.h"
 #include "tests/kit/unit.h"
 
 static const struct {

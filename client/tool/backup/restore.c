@@ -8,7 +8,7 @@
 #include "client/tool/backup/staging.h"
 #include "client/tool/backup/stored.h"
 #include "client/tool/backup/summary.h"
-#include "client/tool/verb.h"
+#include "client/tool/cli/verb.h"
 #include "worker/storage/manifest.h"
 #include "worker/storage/segment.h"
 

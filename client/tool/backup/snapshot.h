@@ -8,7 +8,7 @@
 #define CLIENT_SNAPSHOT_H
 
 #include "client/tool/backup/catalog.h"
-#include "client/tool/options.h"
+#include "client/tool/cli/options.h"
 
 struct snapshot {
 	const struct options *options;

@@ -3,7 +3,7 @@
 #define CLIENT_SUMMARY_H
 
 #include "client/tool/backup/catalog.h"
-#include "client/tool/options.h"
+#include "client/tool/cli/options.h"
 
 /* Prints the offsets of each log that the backup has a copy of. Returns an enum tool_exit. */
 int summary_print(const struct catalog *catalog, enum options_output form);

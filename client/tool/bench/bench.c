@@ -9,7 +9,7 @@
 #include "client/tool/bench/figures.h"
 #include "client/tool/bench/receivers.h"
 #include "client/tool/bench/senders.h"
-#include "client/tool/verb.h"
+#include "client/tool/cli/verb.h"
 #include "common/clock.h"
 
 enum { TICK_NS = CLOCK_NS_PER_S / 4 };	/* interval of the progress line and the timeout check */

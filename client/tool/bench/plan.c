@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "client/tool/bench/stamp.h"
-#include "client/tool/verb.h"
+#include "client/tool/cli/verb.h"
 #include "common/clock.h"
 #include "common/codec.h"
 

@@ -4,7 +4,7 @@
 #ifndef BENCH_PLAN_H
 #define BENCH_PLAN_H
 
-#include "client/tool/options.h"
+#include "client/tool/cli/options.h"
 
 enum plan_mode { PLAN_PRODUCE, PLAN_FETCH, PLAN_E2E, PLAN_MODES };
 

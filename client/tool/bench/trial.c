@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/tool/verb.h"
+#include "client/tool/cli/verb.h"
 #include "common/clock.h"
 
 enum { EVENTS_MAX = 256 };

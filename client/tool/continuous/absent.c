@@ -1,5 +1,5 @@
 /* The verbs of the continuous backup in a build without libzstd. */
-#include "client/tool/verb.h"
+#include "client/tool/cli/verb.h"
 
 int
 verb_backup_continuous(const struct options *options)

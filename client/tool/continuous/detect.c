@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "client/tool/continuous/remote.h"
-#include "client/tool/verb.h"
+#include "client/tool/cli/verb.h"
 
 /* A single copy may be in a local directory whose name looks remote. Its restore also reports an unreadable directory. */
 static bool

@@ -7,7 +7,7 @@
 #define CLIENT_REMOTE_H
 
 #include "client/tool/backup/folder.h"
-#include "client/tool/continuous/label.h"
+#include "client/tool/continuous/format/label.h"
 
 #define REMOTE_RCLONE_PREFIX "rclone:"
 

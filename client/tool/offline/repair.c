@@ -15,7 +15,7 @@
 #include "client/tool/offline/offline.h"
 #include "client/tool/offline/report.h"
 #include "client/tool/offline/vanished.h"
-#include "client/tool/verb.h"
+#include "client/tool/cli/verb.h"
 #include "worker/recovery/cut.h"
 #include "worker/recovery/stop_marker.h"
 #include "worker/storage/index_file.h"

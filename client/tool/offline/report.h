@@ -11,7 +11,7 @@
 #include "client/shared/output.h"
 #include "client/tool/offline/examine.h"
 #include "client/tool/offline/offline.h"
-#include "client/tool/options.h"
+#include "client/tool/cli/options.h"
 
 struct report {
 	enum options_output form;

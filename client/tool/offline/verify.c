@@ -9,7 +9,7 @@
 #include "client/tool/offline/offline.h"
 #include "client/tool/offline/report.h"
 #include "client/tool/offline/vanished.h"
-#include "client/tool/verb.h"
+#include "client/tool/cli/verb.h"
 
 static void
 verify_log(struct report *report, const struct options *options, const struct offline *offline, struct offline_log *log)

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/tool/selection.h"
-#include "client/tool/verb.h"
+#include "client/tool/cli/selection.h"
+#include "client/tool/cli/verb.h"
 #include "common/clock.h"
 
 /* An opaque text does not name its topic, but its checksum matches only that topic. */

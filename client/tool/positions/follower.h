@@ -2,8 +2,8 @@
 #ifndef CLIENT_FOLLOWER_H
 #define CLIENT_FOLLOWER_H
 
-#include "client/tool/checkpoint.h"
-#include "client/tool/options.h"
+#include "client/tool/positions/checkpoint.h"
+#include "client/tool/cli/options.h"
 
 /* Finds the position's topic among the operands, and sets the offsets that need no broker. Returns an enum tool_exit. */
 int follower_decode(struct checkpoint *checkpoint, const struct options *options);

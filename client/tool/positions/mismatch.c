@@ -6,7 +6,7 @@
 
 #include "client/shared/tool.h"
 #include "client/tool/positions/fingerprint.h"
-#include "client/tool/selection.h"
+#include "client/tool/cli/selection.h"
 #include "common/clock.h"
 
 #define REWIND_ADVICE "check the broker's address and data; " \

@@ -2,8 +2,8 @@
 #ifndef CLIENT_MISMATCH_H
 #define CLIENT_MISMATCH_H
 
-#include "client/tool/checkpoint.h"
-#include "client/tool/options.h"
+#include "client/tool/positions/checkpoint.h"
+#include "client/tool/cli/options.h"
 
 /*
  * Reports each position from which a consumer cannot continue. Returns false if a lag is unknown, because the topic lacks one of

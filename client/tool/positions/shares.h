@@ -5,7 +5,7 @@
 #ifndef CLIENT_SHARES_H
 #define CLIENT_SHARES_H
 
-#include "client/tool/checkpoint.h"
+#include "client/tool/positions/checkpoint.h"
 
 bool shares_is_directory(const char *path);
 
