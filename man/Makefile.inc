@@ -1,6 +1,7 @@
 dist_man_MANS = %D%/broker.ini.5 %D%/liblogbroker.3 %D%/logbroker-operations.7 %D%/logbroker-protocol.7 %D%/logbroker.1 \
 	%D%/logbroker-journal.8 %D%/logbroker-performance.7 %D%/logbroker-repair.1 %D%/logsupervisor.8
 dist_man_MANS += %D%/logbroker-from-kafka.7 %D%/logbroker-libraries.3 %D%/logbroker-postgres.7 %D%/logbroker-tutorial.7
+dist_man_MANS += %D%/logbroker-consumers.7
 dist_man_MANS += %D%/logbroker-backup.1 %D%/logbroker-backup.7 %D%/logbroker-containers.7 %D%/logbroker-design.7
 if HAVE_KAFKA
 dist_man_MANS += %D%/logbroker-kafka.8

@@ -20,6 +20,21 @@ MAN = Path(__file__).resolve().parent
 CONTENTS_FROM = 12  # A page with this many headings gets a list of contents.
 PROTOTYPE_WIDTH = 88
 
+# The groups of the index, each in the order of reading. All other pages are in the last group, "Reference".
+GROUPS = {
+    "Learn": ["logbroker-tutorial(7)", "logbroker-design(7)"],
+    "Program": ["logbroker-libraries(3)", "liblogbroker(3)", "loggateway(8)", "logbroker-postgres(7)"],
+    "Operate": [
+        "logbroker-operations(7)",
+        "logbroker-consumers(7)",
+        "logbroker-backup(7)",
+        "logbroker-containers(7)",
+        "logbroker-performance(7)",
+        "logbroker-from-kafka(7)",
+        "logbroker-kafka(8)",
+    ],
+}
+
 # mandoc names the class of an element after its macro.
 STYLES = {
     **dict.fromkeys("Cm Dv Er Ev Fa Fl Fn Ft Ic In Li Nm Pa Va Vt".split(), "code"),
@@ -309,12 +324,20 @@ def list_blocks(element: Element) -> Iterator[Element]:
     yield paragraph
 
 
-def format_index(manual: dict[str, Page]) -> str:
-    lines = ["# The manual", "", "Generated from `man/` by `make markdown`.", "", "| page | subject |", "| --- | --- |"]
-    for page in manual.values():
+def format_group(name: str, pages: list[Page]) -> str:
+    lines = [f"## {name}", "", "| page | subject |", "| --- | --- |"]
+    for page in pages:
         subject = "".join(map(get_text, page.body.iterfind(".//*[@class='Nd']")))
         lines.append(f"| [{page.title}]({page.file}.md) | {escape_text(subject)} |")
-    return "\n".join(lines) + "\n"
+    return "\n".join(lines)
+
+
+def format_index(manual: dict[str, Page]) -> str:
+    others = dict(manual)
+    groups = {name: [others.pop(title) for title in titles if title in manual] for name, titles in GROUPS.items()}
+    groups["Reference"] = list(others.values())
+    tables = [format_group(name, pages) for name, pages in groups.items()]
+    return "\n\n".join(["# The manual", "Generated from `man/` by `make markdown`.", *tables]) + "\n"
 
 
 def convert_manual() -> dict[str, str]:

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	stepAdvice    = `to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))`
+	stepAdvice    = `to step over it, run this (or see "Edit a position by hand" in logbroker-consumers(7))`
 	skipAdvice    = "to skip such records always, pass WithOnGap(GapEarliest)"
 	goneText      = "410 offset %d is gone; the log starts at %d in partition %d"
 	lostStartText = "410 the period's first records are gone"

@@ -1,4 +1,4 @@
-# Alerts for the cron job of "Alert on a stopped or late consumer" in logbroker-operations(7).
+# Alerts for the cron job of "Alert on a stopped or late consumer" in logbroker-consumers(7).
 # Copy this file into /etc/prometheus, enter your topic, path and node_exporter, and reload Prometheus.
 #
 # Prometheus must scrape node_exporter on the job's machine. Debian's packages do so, and read the cron job's directory.

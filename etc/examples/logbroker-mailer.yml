@@ -1,4 +1,4 @@
-# Alerts for a consumer that always runs. They need "show_readers = yes" in broker.ini; see logbroker-operations(7).
+# Alerts for a consumer that always runs. They need "show_readers = yes" in broker.ini; see logbroker-consumers(7).
 # Copy this file into /etc/prometheus, enter your scrape target, topic and consumer name, and reload Prometheus.
 # "logbroker clients --summary" shows the names. A short restart of the broker or the consumer raises neither alert.
 #

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs real consumers, and gives Prometheus the rules of "Alert on a consumer that always runs" in logbroker-operations(7).
+# Runs real consumers, and gives Prometheus the rules of "Alert on a consumer that always runs" in logbroker-consumers(7).
 # Start it in the build directory. All programs have their default ports, in a network namespace.
 #
 # Each library runs these consumers, with names such as go-slow:

@@ -1,12 +1,11 @@
 #!/bin/bash
-# Runs prometheus-setup.sh and the steps of logbroker-operations(7) with Debian's Prometheus, Alertmanager and node_exporter, until
+# Runs prometheus-setup.sh and the steps of the manual with Debian's Prometheus, Alertmanager and node_exporter, until
 # an alert arrives as mail. Start it in the build directory. All programs have their default ports, in a network namespace.
 # The absolute paths of the steps are moved below $root, so that nothing outside the check's directory changes.
 #
 # shellcheck disable=SC2317 # check, await and the steps call the functions
 set -u
 top=$(cd "$(dirname "$0")/../.." && pwd)
-manual=$top/man/logbroker-operations.7
 examples=$top/etc/examples
 packages=${XDG_CACHE_HOME:-$HOME/.cache}/logbroker/prometheus-packages
 if [ "${1:-}" != isolated ]; then
@@ -70,7 +69,7 @@ start_mail_server() {
 
 # print_steps SUBSECTION: makes a script of its displays. A display without prompts is saved under its paragraph's first path.
 print_steps() {
-	sed -n "/^\.Ss $1/,/^\.S[hs]/p" "$manual" | awk '
+	sed -n "/^\.Ss $1/,/^\.S[hs]/p" "$top"/man/logbroker-{operations,consumers}.7 | awk '
 		/^\.(Pp|It)/ { path = "" }
 		/^\.Pa / && path == "" { path = $2 }
 		/^\.Bd/ { getline; inside = 1; is_file = !/^# /; if (is_file) print "cat > " path " <<\\END" }

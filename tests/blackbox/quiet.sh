@@ -4,7 +4,7 @@
 set -u
 # shellcheck source=tests/kit/shell.sh
 . "${srcdir:-.}/tests/kit/shell.sh"
-manual=$(realpath "${srcdir:-.}/man/logbroker-operations.7")
+manual=$(realpath "${srcdir:-.}/man/logbroker-consumers.7")
 
 # status_is STATUS COMMAND...
 status_is() {

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs the recipes of BACKUP AND REPAIR in logbroker-operations(7) and two of logbroker-backup(7), as printed and with typos.
+# Runs the recipes of BACKUP AND REPAIR in logbroker-operations(7), two of logbroker-backup(7) and one of logbroker-consumers(7),
+# as printed and with typos.
 # tests/clients/recipes.sh runs those for a library's consumer.
 #
 # shellcheck disable=SC2317 # check calls the functions
@@ -172,7 +173,7 @@ a_drop_is_undone() {
 
 # The job reads up to the damage, and the recipe moves it to offset 14.
 a_job_gets_past_a_damaged_record() {
-	local section='Get past a damaged record' typo
+	local manual=${manual%-*}-consumers.7 section='Get past a damaged record' typo
 	fill_log
 	stop_broker
 	flip_bit 13 50
@@ -201,7 +202,7 @@ a_job_gets_past_a_lost_segment() {
 	[ -e start ]
 	grep -q 'seek .*--to 20' recipe.err
 	start_broker
-	type_recipe 'Get past a damaged record' 's/14/20 --apply/'
+	manual=${manual%-*}-consumers.7 type_recipe 'Get past a damaged record' 's/14/20 --apply/'
 	logbroker consume --checkpoint pos events/0 >>out
 	seq -f %092g 0 34 | sed 11,20d | cmp - out
 	stop_broker

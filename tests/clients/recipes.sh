@@ -6,7 +6,7 @@ set -u
 # shellcheck source=tests/clients/common.sh
 . "$(dirname "$0")/common.sh"
 tutorial=logbroker-tutorial.7
-operations=logbroker-operations.7
+consumers=logbroker-consumers.7
 venv=$scratch/venv
 more_topics=$'orders = 6\ninvoices = 1\nfailed = 1'
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$top/client/python
@@ -18,9 +18,9 @@ print_recipe() {
 	    sed "s,/usr/share/logbroker,$top/client,; s/Path.home()/Path()/"
 }
 
-# type_commands TEXT [EDIT]: runs that display of $page (default: logbroker-operations(7)) in this shell, after an edit with sed.
+# type_commands TEXT [EDIT]: runs that display of $page (default: logbroker-consumers(7)) in this shell, after an edit with sed.
 type_commands() {
-	print_recipe "${page:-$operations}" "$1" |
+	print_recipe "${page:-$consumers}" "$1" |
 	    sed "s/^[\$#] //; s/broker:9092/$LOGBROKER_ADDR/; s,\./billing,./mailer,; ${2:-}" >commands
 	LOGBROKER_CONTROL=$PWD/control.sock eval "$(<commands)"
 }
@@ -69,8 +69,8 @@ install_mailer() {
 	choose_own_address
 	start_gateway
 	[ -e "$venv" ] || no_proxy='' type_commands '-m venv' >installed
-	print_recipe $operations send_mail >mailer.py
-	print_recipe $operations User=mailer >mailer@.service
+	print_recipe $consumers send_mail >mailer.py
+	print_recipe $consumers User=mailer >mailer@.service
 	mkdir "$(sed -n 's/^StateDirectory=//p' mailer@.service)"
 }
 
@@ -158,7 +158,7 @@ an_operator_rewinds_after_a_restore() {
 	position=$(sed -n 's/^logbroker: position of orders: //p' backup.err)
 	seq 4721 4740 | logbroker produce orders/0
 	cp -a mailer stale
-	for page in $operations logbroker-backup.7; do
+	for page in $consumers logbroker-backup.7; do
 		cp -aT stale mailer
 		typos_move_nothing --at-most s/4711/7411/ s/0:4711/2:0/ 's/0:4711.*/end/'
 		apply_seek --at-most "s/0:4711,1:250/$position/" >moved 2>seek.err

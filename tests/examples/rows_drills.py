@@ -18,8 +18,8 @@ from roles import Role, find_numbers, make_record
 from table import SURVIVES, Row, expect
 from verdict import Observed
 
-OPERATIONS, BACKUPS = "logbroker-operations.7", "logbroker-backup.7"
-PROGRAMS = {"mailer.py": Display(OPERATIONS, "send_mail"), "audit.mjs": Display("logbroker-libraries.3", "console.log")}
+OPERATIONS, CONSUMERS_PAGE, BACKUPS = "logbroker-operations.7", "logbroker-consumers.7", "logbroker-backup.7"
+PROGRAMS = {"mailer.py": Display(CONSUMERS_PAGE, "send_mail"), "audit.mjs": Display("logbroker-libraries.3", "console.log")}
 PROGRAM_EDITS = {"topics/events": "topics/orders", 'from "logbroker"': f'from "{TOP}/client/node/index.cjs"'}
 MAILER = 'env PYTHONPATH="$TOP/client/python" python3 -Bu mailer.py'
 # Each consumer's saved position below /var/lib, and its processes.
@@ -462,7 +462,7 @@ ROWS = [
         edits={"logbroker follow": f"logbroker -b 127.0.0.1:{NATIVE_PORT} follow", "central:": "127.0.0.1:",
                '_PARTITION" events': '_PARTITION" copy', "/var/lib/forward/": ""},
         partitions=1, ini="[topics]\ncopy = 1"),
-    Row("replay", Session(OPERATIONS, "orders \\\n    --since"), Replay(), expect(drill=SURVIVES), files=dict(PROGRAMS),
+    Row("replay", Session(CONSUMERS_PAGE, "orders \\\n    --since"), Replay(), expect(drill=SURVIVES), files=dict(PROGRAMS),
         edits=PROGRAM_EDITS | {"'2026-01-31 14:00'": '"$TIME" --apply'}, topic="orders", partitions=6, needs=("node",)),
     Row("rename", Commands(OPERATIONS, "mv -T orders"), Rename(), expect(drill=SURVIVES),
         files={"convert": Commands(OPERATIONS, "plain=$(curl"), "mailer.py": PROGRAMS["mailer.py"], "billing.py": BILLING},

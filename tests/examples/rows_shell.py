@@ -9,7 +9,7 @@ from manual import Display, File, Session
 from roles import Counter, Fixed, Follower, OneShot, Writer, after_marks, make_record
 from table import ENDS, REPEATS, SHORT_LINGER, SURVIVES, Expected, Row, expect
 
-TOOL, OPERATIONS, JOURNAL = "logbroker.1", "logbroker-operations.7", "logbroker-journal.8"
+TOOL, OPERATIONS, CONSUMERS, JOURNAL = "logbroker.1", "logbroker-operations.7", "logbroker-consumers.7", "logbroker-journal.8"
 JOURNAL_REMOTE = "/lib/systemd/systemd-journal-remote"
 JOB_HERE = {"/srv/job/": ""}
 GAP = ENDS.saying("records are gone")
@@ -91,7 +91,7 @@ ROWS = [
         files={"unit": File("etc/examples/forward-events.service")}, command=as_service("sh example"),
         edits=SHORT_LINGER | {"central:": "localhost:", '_PARTITION" events': '_PARTITION" copy', "/var/lib/forward/": ""},
         ini="[topics]\ncopy = 8"),
-    Row("share", Session(OPERATIONS, "--exec ./job"), Follower(),
+    Row("share", Session(CONSUMERS, "--exec ./job"), Follower(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS | SURVIVES, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         edits=JOB_HERE, files={"job": "flock job cat"}, build="chmod +x job",
         command=". ./example; wait -n", partitions=4),

@@ -1,4 +1,4 @@
-"""The programs of logbroker-tutorial(7), logbroker-libraries(3) and the READMEs, and the consumer of logbroker-operations(7)."""
+"""The programs of logbroker-tutorial(7), logbroker-libraries(3) and the READMEs, and the consumer of logbroker-consumers(7)."""
 
 import json
 from base64 import b64decode
@@ -173,7 +173,7 @@ SERVICES = [
 ]
 RECIPES = [
     Display(PAGE, "orders.read()"),
-    *(Display("logbroker-operations.7", text) for text in ("send_mail", "User=mailer")),
+    *(Display("logbroker-consumers.7", text) for text in ("send_mail", "User=mailer")),
     Display(LIBRARIES, "expect=end"),
 ]
 RELAY = ("CREATE TABLE", "LOCK", "min(time)", "UPDATE outbox_ends", "outbox_ends VALUES", "TO relay")

@@ -10,7 +10,7 @@ set -u
 . "$(dirname "$0")/../kit/wallclock.sh"
 
 day=86400
-manual=$(realpath "$(dirname "$0")/../../man/logbroker-operations.7")
+manual=$(realpath "$(dirname "$0")/../../man/logbroker-consumers.7")
 
 # start_with TOPICS
 start_with() {
@@ -130,7 +130,7 @@ a_position_of_another_log_is_marked_as_incomplete() {
 	rm -r data
 	start_with $'t = 1\nu = 1'
 	reports_only '' 'position 2 is beyond the log end 0' of-t t
-	grep -qF 'after a restore, see "Rewind consumers" in logbroker-operations(7)' report.err
+	grep -qF 'after a restore, see "Rewind consumers" in logbroker-consumers(7)' report.err
 	reports_only 0 'u/1, which does not exist' of-u u
 	if logbroker consume --checkpoint job t >out 2>report.err; then false; fi
 	grep -q '^logbroker: job does not fit this log: .*; after a restore, see "Rewind consumers"' report.err

@@ -68,7 +68,7 @@ def read_files() -> dict[str, bytes]:
 
 
 def describe_step(path: Path, partition: int, offset: int) -> str:
-    return ('to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7)): '
+    return ('to step over it, run this (or see "Edit a position by hand" in logbroker-consumers(7)): '
             f"logbroker seek --checkpoint {shlex.quote(str(path))} events/{partition} --to {offset}")
 
 

@@ -35,7 +35,7 @@ from scene import LANGUAGES, Scene, check, full_disk, let_records_age, make_reco
 
 DISK, FILE, TOPIC = DIRECTORY.parent, DIRECTORY / "0", DIRECTORY / "topic"
 CHANGED = f"{FILE} was changed while this consumer held it; the next start continues from its new content"
-OTHER_LOG = 'belongs to another log, or is beyond its end; see "Rewind consumers" in logbroker-operations(7)'
+OTHER_LOG = 'belongs to another log, or is beyond its end; see "Rewind consumers" in logbroker-consumers(7)'
 EDIT = "; after an edit, leave only the number"
 CALLS = {  # the name of a step, and its line in the output of strace
     "write": r"p?write\w*\(\d+<([^>]*)>",

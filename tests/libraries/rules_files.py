@@ -227,7 +227,7 @@ def the_error_for_another_log_points_to_the_manual_and_a_plain_position_mends_it
         for call in (scene.topic.follow(file=str(FILE)).start("next"), scene.topic.follow(position=position).start("next"),
                      scene.topic.consumer(directory="new", position=position).start("run", ledger="ledger"),
                      scene.topic.read(offsets={"0": 11}, timeout=PATIENCE).start("take")):
-            error = call.fails("Refused", status=409, saying='; see "Rewind consumers" in logbroker-operations(7)')
+            error = call.fails("Refused", status=409, saying='; see "Rewind consumers" in logbroker-consumers(7)')
             check("start again" not in error.message, f"the advice repeats all records: {error}")
     FILE.write_text("0:5\n")
     same(handle_record(scene.topic), 5, "the offset")

@@ -12,7 +12,8 @@ here=$(realpath "$(dirname "$0")")
 start_a_new_machine() {
 	machine_kill
 	rm -f disk agent.in agent.out
-	machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here"/../../man/logbroker-{backup,operations}.7 ./*.deb &&
+	machine_create "$image" "$here"/agent.* "$here"/guest-*.sh \
+	    "$here"/../../man/logbroker-{backup,consumers,operations}.7 ./*.deb &&
 	    machine_start && guest install_with_the_far_servers
 }
 

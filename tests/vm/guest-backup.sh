@@ -70,13 +70,13 @@ start_the_consumers_of_the_manual() {
 	configure topics 'orders = 6'
 	configure topics 'forced = 1'
 	systemctl restart logbroker
-	print_operation '-m venv' | sh -e
-	print_operation send_mail >/opt/mailer.py
-	print_operation User=mailer >/etc/systemd/system/mailer@.service
-	print_operation 'exec logbroker follow' >/usr/local/bin/forward-events
+	print_consumer_step '-m venv' | sh -e
+	print_consumer_step send_mail >/opt/mailer.py
+	print_consumer_step User=mailer >/etc/systemd/system/mailer@.service
+	print_display logbroker-operations.7 'exec logbroker follow' >/usr/local/bin/forward-events
 	chmod +x /usr/local/bin/forward-events
 	cp /usr/share/doc/logbroker/examples/forward-events.service /etc/systemd/system
-	print_operation 'enable --now mailer' | sh -e
+	print_consumer_step 'enable --now mailer' | sh -e
 	systemctl enable --now forward-events
 	produce_for_both early
 	await_both_consumers
@@ -216,7 +216,7 @@ list_the_copy() {
 the_empty_machine_leaves_the_copy_alone() {
 	useradd --system extra
 	cp /far/rescue.tar /root
-	print_operation '-m venv' | sh -e
+	print_consumer_step '-m venv' | sh -e
 	type_backup_step 'tar -xf /root/rescue.tar'
 	list_the_copy >copy
 	the_backup_ends_for_good_with 8

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Runs THE SERVICE of logbroker-tutorial(7) and the mailer of logbroker-operations(7) as printed.
+# Runs THE SERVICE of logbroker-tutorial(7) and the mailer of logbroker-consumers(7) as printed.
 # tests/clients/tutorial.sh runs the steps that need no root.
 
 # Prints the commands, each with its prompt, and the output that the page shows for them.
@@ -29,8 +29,8 @@ the_tutorial_works_as_printed() {
 	rm -r /tmp/reader /backup
 }
 
-print_operation() {
-	print_display logbroker-operations.7 "$1"
+print_consumer_step() {
+	print_display logbroker-consumers.7 "$1"
 }
 
 each_order_has_one_mail() {
@@ -47,13 +47,13 @@ order_in_each_partition() {
 
 # Uses the topic that the tutorial has added.
 the_mailer_goes_from_three_processes_to_two() {
-	print_operation '-m venv' | sh -e
-	print_operation send_mail >/opt/mailer.py
-	print_operation User=mailer >/etc/systemd/system/mailer@.service
-	print_operation 'enable --now mailer' | sh -e
+	print_consumer_step '-m venv' | sh -e
+	print_consumer_step send_mail >/opt/mailer.py
+	print_consumer_step User=mailer >/etc/systemd/system/mailer@.service
+	print_consumer_step 'enable --now mailer' | sh -e
 	order_in_each_partition three
 	await each_order_has_one_mail
-	print_operation 'disable --now mailer' | sh -e
+	print_consumer_step 'disable --now mailer' | sh -e
 	expect '^inactive$' property ActiveState mailer@2
 	order_in_each_partition two
 	await each_order_has_one_mail

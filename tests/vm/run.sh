@@ -39,7 +39,7 @@ for package in "${@:2}"; do
 	fi
 done
 cd "$work"
-machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here"/../../man/logbroker-{tutorial,operations}.7 ./*.deb \
+machine_create "$image" "$here"/agent.* "$here"/guest-*.sh "$here"/../../man/logbroker-{tutorial,consumers}.7 ./*.deb \
     "${kafka_programs[@]}"
 trap machine_kill EXIT
 

@@ -2,7 +2,7 @@
 "use strict";
 const { describe } = require("./errors.cjs");
 
-const STEP_ADVICE = 'to step over it, run this (or see "Edit a position by hand" in logbroker-operations(7))';
+const STEP_ADVICE = 'to step over it, run this (or see "Edit a position by hand" in logbroker-consumers(7))';
 const SKIP_ADVICE = 'to skip such records always, pass onGap: "earliest"';
 const REMOVAL = /^.*: 410 offset \d+ is gone; the log starts at \d+ in partition (\d+)/;
 const DAMAGE = /^.*: 500 the record at offset (\d+) is damaged in partition (\d+)/;

@@ -9,7 +9,7 @@ import os
 log = logging.getLogger("logbroker")
 log.propagate = False
 
-REWIND_ADVICE = 'see "Rewind consumers" in logbroker-operations(7)'
+REWIND_ADVICE = 'see "Rewind consumers" in logbroker-consumers(7)'
 EDIT_ADVICE = "after an edit, leave only the number"
 
 

@@ -415,7 +415,7 @@ judge_failure(const struct consume *consume)
 	result = verb_report_failure(consume->options, failure);
 	if (failure->code == LB_OFFSET_OUT_OF_RANGE && consume->options->from == OPTIONS_FROM_CHECKPOINT)
 		tool_say("%s does not fit this log: check the broker's address and data, or run %s %s/%d --to earliest; "
-		    "after a restore, see \"Rewind consumers\" in logbroker-operations(7) for seek --at-most",
+		    "after a restore, see \"Rewind consumers\" in logbroker-consumers(7) for seek --at-most",
 		    consume->options->checkpoint, verb_format_seek(consume->options, consume->options->checkpoint), consume->topic,
 		    failure->partition);
 	if (failure->code == LB_GAP)

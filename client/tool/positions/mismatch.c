@@ -10,7 +10,7 @@
 #include "common/clock.h"
 
 #define REWIND_ADVICE "check the broker's address and data; " \
-	"after a restore, see \"Rewind consumers\" in logbroker-operations(7) for seek --at-most"
+	"after a restore, see \"Rewind consumers\" in logbroker-consumers(7) for seek --at-most"
 
 static void
 report_no_position(const struct checkpoint *checkpoint, int32_t partition)
