@@ -4,7 +4,7 @@ dist_bashcompletion_DATA = etc/completion/bash/logbroker etc/completion/bash/log
 zshcompletiondir = $(datadir)/zsh/site-functions
 dist_zshcompletion_DATA = etc/completion/zsh/_logbroker
 
-EXTRA_DIST += etc/Containerfile .dockerignore
+EXTRA_DIST += etc/README etc/Containerfile .dockerignore
 # Each file by name, so that the keys in .env and the local backup stay out of the archive.
 EXTRA_DIST += etc/compose/compose.yaml etc/compose/conf/broker.ini etc/compose/example.env etc/compose/steps.sh
 EXTRA_DIST += etc/kubernetes/logbroker.yaml etc/kubernetes/restore.yaml etc/kubernetes/tools.yaml

@@ -5,3 +5,4 @@ libbackup_a_SOURCES += %D%/download.c %D%/download.h
 else
 libbackup_a_SOURCES += %D%/absent.c
 endif
+EXTRA_DIST += %D%/README

@@ -1,4 +1,4 @@
-/* The names of folders and pieces; see "The continuous backup" in HACKING. Does no I/O. */
+/* The names of folders and pieces; see client/tool/continuous/README. Does no I/O. */
 #ifndef CLIENT_LABEL_H
 #define CLIENT_LABEL_H
 

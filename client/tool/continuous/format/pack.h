@@ -1,6 +1,6 @@
 /*
- * Writes and reads a pack: a sequence of entries in one zstd frame. Pieces and the writer's state are packs. "The continuous
- * backup" in HACKING has the format. This module does not know what the entries mean, and prints nothing.
+ * Writes and reads a pack: a sequence of entries in one zstd frame. Pieces and the writer's state are packs.
+ * client/tool/continuous/README has the format. This module does not know what the entries mean, and prints nothing.
  */
 #ifndef CLIENT_PACK_H
 #define CLIENT_PACK_H
