@@ -156,6 +156,8 @@ ROWS = [
         COPIES | expect(frozen=ENDS.saying("(?s)will come again.*OutcomeUnknown")), edits=GATEWAY | {"Path.home()": "Path()"},
         command=f"for day in yesterday today; do {WITH_LIBRARY} $(date -u -d $day +%F) || exit; done", topic="orders", timeout=40,
         ini=INVOICES),
+    Row("readme-asyncio", Display("client/python/README.md", "AsyncTopic"), Follower(), FOLLOWS,
+        command=f"HOME=$PWD {WITH_LIBRARY}", timeout=40),
     make_copier("python", "example", WITH_LIBRARY),
     make_copier("node", "example.mjs", "node example.mjs", 'mkdir node_modules; cp -r "$TOP/client/node" node_modules/logbroker'),
     make_copier("go", "copy.go", "./example", BUILD_COPIER, {"main.go": COPIER_IN_GO}),
