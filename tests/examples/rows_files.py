@@ -126,7 +126,8 @@ PLANTED = "logbroker consume --checkpoint ../pos events --exec-batch "
 
 ROWS = [
     make_row("append", Session(TOOL, ">>events.txt"), JOB_OUTSIDE),
-    make_row("batches", Session(TOOL, "gzip >"), JOB_OUTSIDE),
+    make_row("batches", Session(TOOL, "gzip >$f &&"), JOB_OUTSIDE),
+    make_row("all-at-once", Session(TOOL, "gzip >$f.new"), JOB_OUTSIDE),
     make_row("rotation", Session(TOOL, "conv=fsync"), JOB_OUTSIDE | {"/var/log/": ""}, endless=True),
     make_row("daily", Display(TUTORIAL, "flock"), {}, command=DAILY, files={"first-day": Commands(TUTORIAL, "yesterday")},
              topic="orders"),

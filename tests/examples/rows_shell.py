@@ -70,7 +70,7 @@ ROWS = [
     Row("append", Session(TOOL, ">>events.txt"), OneShot(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         edits=JOB_HERE | {"events.txt": "stdout"}),
-    Row("all-at-once", Session(TOOL, "--exec-all"), OneShot(),
+    Row("all-at-once", Session(TOOL, "--exec-all ./report"), OneShot(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         edits=JOB_HERE, files={"report": "#!/bin/sh\ncat"}, build="chmod +x report"),
     Row("each-record", Session(TOOL, "--exec ./job"), OneShot(),
