@@ -64,7 +64,7 @@ ROWS = [
     Row("stock", File("client/examples/buy.sh"), Counter(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES | ENDS, slow=SURVIVES, lost=SURVIVES, full=SURVIVES),
         topic="stock", needs=("jq",)),
-    Row("batches", Session(TOOL, "gzip >"), OneShot(),
+    Row("batches", Session(TOOL, "gzip >$f &&"), OneShot(),
         expect(restart=SURVIVES, kill=SURVIVES, frozen=ENDS, slow=SURVIVES, retention=GAP, restore=OTHER_LOG),
         edits=JOB_HERE, command="sh example; status=$?; ls -v *.gz | xargs -r zcat; exit $status"),
     Row("append", Session(TOOL, ">>events.txt"), OneShot(),
