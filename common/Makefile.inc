@@ -8,4 +8,4 @@ libcommon_a_SOURCES += \
 	%D%/container.c %D%/container.h %D%/roster.c %D%/roster.h %D%/silence.c %D%/silence.h %D%/number.c %D%/number.h \
 	%D%/hostport.c %D%/hostport.h %D%/array.h %D%/foreign.c %D%/foreign.h %D%/spelling.c %D%/spelling.h \
 	%D%/backup_problem.c %D%/backup_problem.h %D%/durable.c %D%/durable.h %D%/release.c %D%/release.h \
-	%D%/journal_size.h %D%/fstab.c %D%/fstab.h %D%/mounts.c %D%/mounts.h
+	%D%/journal_size.h %D%/fstab.c %D%/fstab.h %D%/mounts.c %D%/mounts.h %D%/process.c %D%/process.h

@@ -2,42 +2,62 @@
 #include "common/mounts.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 static_assert(PATH_MAX == 4096, "parse_line has this width");
 
+/* The kernel writes a blank or a backslash as a backslash and three octal digits. */
+static void
+decode_path(char *path)
+{
+	for (char *at = path; (at = strchr(at, '\\')) != nullptr && strlen(at) >= 4; at++) {
+		*at = (char)strtol((char[]){ at[1], at[2], at[3], '\0' }, nullptr, 8);
+		memmove(at + 1, at + 4, strlen(at + 4) + 1);
+	}
+	if (strcmp(path, "/") == 0)
+		path[0] = '\0';
+}
+
 static bool
 parse_line(const char *line, struct mounts_entry *mount)
 {
 	const char *rest = strstr(line, " - ");
 
-	if (rest == nullptr || sscanf(rest, " - %*s %255s", mount->source) != 1)
+	/* The source can be empty, so the options are found from the end. */
+	if (rest == nullptr || sscanf(rest, " - %31s %255s", mount->type, mount->source) != 2 ||
+	    sscanf(strrchr(rest, ' '), "%1023s", mount->options) != 1)
 		return false;
-	/* NOLINTNEXTLINE(cert-err34-c): the kernel writes this number */
-	if (sscanf(line, "%*d %d %31s %4095s %4095s", &mount->parent_id, mount->device, mount->root, mount->point) != 4)
+	/* NOLINTNEXTLINE(cert-err34-c): the kernel writes these numbers */
+	if (sscanf(line, "%d %d %31s %4095s %4095s", &mount->id, &mount->parent_id, mount->device, mount->root, mount->point) != 5)
 		return false;
-	if (strcmp(mount->root, "/") == 0)
-		mount->root[0] = '\0';
-	if (strcmp(mount->point, "/") == 0)
-		mount->point[0] = '\0';
+	decode_path(mount->root);
+	decode_path(mount->point);
 	return true;
 }
 
-static bool
-read_entry(FILE *table, long id, struct mounts_entry *mount)
+bool
+mounts_read_next(FILE *table, struct mounts_entry *mount)
 {
 	char *line = nullptr;
 	size_t size = 0;
 	bool is_found = false;
 
-	rewind(table);
 	while (!is_found && getline(&line, &size, table) != -1)
-		is_found = strtol(line, nullptr, 10) == id && parse_line(line, mount);
+		is_found = parse_line(line, mount);
 	free(line);
 	return is_found;
+}
+
+static bool
+read_entry(FILE *table, int id, struct mounts_entry *mount)
+{
+	rewind(table);
+	while (mounts_read_next(table, mount))
+		if (mount->id == id)
+			return true;
+	return false;
 }
 
 /* True if the mount shows the same directory that it covers. */
@@ -61,10 +81,10 @@ mounts_find(const char *path, struct mounts_entry *mount)
 
 	if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_MNT_ID, &status) == -1)
 		return false;
-	if ((status.stx_mask & STATX_MNT_ID) == 0 || (table = fopen("/proc/self/mountinfo", "re")) == nullptr)
+	if ((status.stx_mask & STATX_MNT_ID) == 0 || (table = fopen(MOUNTS_TABLE, "re")) == nullptr)
 		return false;
 	/* After chroot, the table can lack the mount of the root. */
-	if (!read_entry(table, (long)status.stx_mnt_id, mount))
+	if (!read_entry(table, (int)status.stx_mnt_id, mount))
 		*mount = (struct mounts_entry){};
 	while (mount->point[0] != '\0' && read_entry(table, mount->parent_id, &parent) && is_bound_onto_itself(mount, &parent))
 		*mount = parent;

@@ -5,11 +5,11 @@
 #include <errno.h>
 #include <libgen.h>
 #include <linux/magic.h>
-#include <mntent.h>
 #include <string.h>
 #include <sys/statfs.h>
 
 #include "common/fstab.h"
+#include "common/mounts.h"
 
 int
 medium_check_mount(const struct settings *settings, const char *path, FILE *to)
@@ -68,18 +68,18 @@ static const struct settings_topic *
 check_partitions(const struct settings *settings, char directory[PATH_MAX])
 {
 	const struct settings_topic *topic = nullptr;
-	FILE *mounts = setmntent("/proc/self/mounts", "re");
+	FILE *mounts = fopen(MOUNTS_TABLE, "re");
 	DIR *dir = opendir(settings->data_dir);
 
 	for (const struct dirent *entry; topic == nullptr && dir != nullptr && (entry = readdir(dir)) != nullptr;)
 		if (entry->d_type != DT_DIR)
 			topic = check_entry(settings, entry->d_name, directory);
-	for (const struct mntent *mount; topic == nullptr && mounts != nullptr && (mount = getmntent(mounts)) != nullptr;)
-		topic = check_entry(settings, basename(mount->mnt_dir), directory);
+	for (struct mounts_entry mount; topic == nullptr && mounts != nullptr && mounts_read_next(mounts, &mount);)
+		topic = check_entry(settings, basename(mount.point), directory);
 	if (dir != nullptr)
 		closedir(dir);
 	if (mounts != nullptr)
-		endmntent(mounts);
+		fclose(mounts);
 	return topic;
 }
 

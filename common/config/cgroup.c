@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/mounts.h"
+
 enum { SMALL_MACHINE_BYTES = 1024 * 1024 * 1024 };
 
 const char *cgroup_process = "/proc/self";
@@ -63,7 +65,7 @@ read_group(const char *directory, struct cgroup_limits *limits)
 static void
 read_ancestors(const char *group, const char *root, const char *point, struct cgroup_limits *limits)
 {
-	size_t hidden = strcmp(root, "/") == 0 ? 0 : strlen(root);
+	size_t hidden = strlen(root);
 	char path[PATH_MAX];
 
 	if (strncmp(group, root, hidden) != 0 || (group[hidden] != '/' && group[hidden] != '\0') ||
@@ -75,35 +77,24 @@ read_ancestors(const char *group, const char *root, const char *point, struct cg
 	}
 }
 
-/* mountinfo writes a blank or a backslash as a backslash and three octal digits. */
-static void
-unescape_path(char *path)
-{
-	for (char *at = path; (at = strchr(at, '\\')) != NULL && strlen(at) >= 4; at++) {
-		*at = (char)strtol((char[]){ at[1], at[2], at[3], '\0' }, NULL, 8);
-		memmove(at + 1, at + 4, strlen(at + 4) + 1);
-	}
-}
-
 /*
  * A line of `groups` is "ID:CONTROLLERS:GROUP". In v2 it has no controllers; in v1 they are among the options of their mount.
  * "cpu" also matches the mount of cpuset, which has none of the files.
  */
 static void
-read_mount(const char *mount, FILE *groups, struct cgroup_limits *limits)
+read_mount(const struct mounts_entry *mount, FILE *groups, struct cgroup_limits *limits)
 {
-	const char *type = strstr(mount, " - cgroup");
-	char root[4096], point[4096], line[4096], controllers[256], group[4096];
+	bool is_v2 = strcmp(mount->type, "cgroup2") == 0;
+	char line[4096], controllers[256], group[4096];
 
-	if (type == NULL || sscanf(mount, "%*s %*s %*s %4095s %4095s", root, point) != 2)
+	if (!is_v2 && strcmp(mount->type, "cgroup") != 0)
 		return;
-	unescape_path(root);
-	unescape_path(point);
 	rewind(groups);
 	while (fgets(line, sizeof(line), groups) != NULL)
-		if (strstr(type, " - cgroup2 ") == type ? sscanf(line, "0::%4095[^\n]", group) == 1 :
-		    sscanf(line, "%*[0-9]:%255[^:]:%4095[^\n]", controllers, group) == 2 && strstr(type, controllers) != NULL)
-			read_ancestors(group, root, point, limits);
+		if (is_v2 ? sscanf(line, "0::%4095[^\n]", group) == 1 :
+		    sscanf(line, "%*[0-9]:%255[^:]:%4095[^\n]", controllers, group) == 2 &&
+		    strstr(mount->options, controllers) != NULL)
+			read_ancestors(group, mount->root, mount->point, limits);
 }
 
 struct cgroup_limits
@@ -111,12 +102,12 @@ cgroup_read_limits(void)
 {
 	FILE *mounts = open_file(cgroup_process, "mountinfo"), *groups = open_file(cgroup_process, "cgroup");
 	struct cgroup_limits limits = { .machine_bytes = cgroup_faked_machine_bytes };
-	char line[4096];
+	struct mounts_entry mount;
 
 	if (limits.machine_bytes == 0)
 		lower_limit(&limits.machine_bytes, (int64_t)sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
-	while (mounts != NULL && groups != NULL && fgets(line, sizeof(line), mounts) != NULL)
-		read_mount(line, groups, &limits);
+	while (mounts != NULL && groups != NULL && mounts_read_next(mounts, &mount))
+		read_mount(&mount, groups, &limits);
 	if (mounts != NULL)
 		fclose(mounts);
 	if (groups != NULL)

@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/mounts.h"
+
 static bool
 is_within(const char *path, const char *directory)
 {
@@ -64,18 +66,18 @@ sandbox_explain_owner(const char *path, int error)
 static bool
 is_private(const char *resolved)
 {
-	FILE *mounts = fopen("/proc/self/mountinfo", "re");
-	char root[4096], point[4096];
+	FILE *mounts = fopen(MOUNTS_TABLE, "re");
+	struct mounts_entry mount;
 	size_t longest = 0;
 	bool found = false;
 
 	if (mounts == NULL)
 		return false;
-	while (fscanf(mounts, "%*s %*s %*s %4095s %4095s%*[^\n]", root, point) == 2) {
-		if (!is_within(resolved, point) || strlen(point) < longest)
+	while (mounts_read_next(mounts, &mount)) {
+		if (!is_within(resolved, mount.point) || strlen(mount.point) < longest)
 			continue;
-		longest = strlen(point);
-		found = strstr(root, "/systemd-private-") != NULL;
+		longest = strlen(mount.point);
+		found = strstr(mount.root, "/systemd-private-") != NULL;
 	}
 	fclose(mounts);
 	return found;

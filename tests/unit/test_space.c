@@ -19,8 +19,9 @@ static const struct row {
 	const char *mounts;
 } rows[] = {
 	{ EXT4_SUPER_MAGIC, 17, 0, true,  "a / ext4 rw 0 0\n" },
-	{ EXT4_SUPER_MAGIC, 17, 0, true,  "a / ext4 rw 0 0\nb /b xfs rw,noquota 0 0\n" },
-	{ EXT4_SUPER_MAGIC, 17, 0, false, "a / ext4 rw 0 0\nb /b ext4 rw,usrquota 0 0\nc /c ext4 rw 0 0\n" },
+	{ EXT4_SUPER_MAGIC, 17, 0, true,  "1 0 8:1 / / rw - ext4 a rw\n2 1 8:2 / /b rw - xfs b rw,noquota\n" },
+	{ EXT4_SUPER_MAGIC, 17, 0, false,
+	    "1 0 8:1 / / rw - ext4 a rw\n2 1 8:2 / /b rw - ext4 b rw,usrquota\n3 1 8:3 / /c rw - ext4 c rw\n" },
 	{ EXT4_SUPER_MAGIC, 17, 0, false, NULL },
 	{ EXT4_SUPER_MAGIC, 16, 0, false, "a / ext4 rw 0 0\n" },
 	{ EXT4_SUPER_MAGIC, 17, 2, false, "a / ext4 rw 0 0\n" },
@@ -38,7 +39,7 @@ fake_fopen(const char *path, const char *mode)
 {
 	static char text[128];
 
-	if (strcmp(path, "/proc/self/mounts") != 0)
+	if (strcmp(path, "/proc/self/mountinfo") != 0)
 		return real_fopen(path, mode);
 	return row->mounts == NULL ? NULL : fmemopen(text, (size_t)snprintf(text, sizeof(text), "%s", row->mounts), "r");
 }

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/durable.h"
+#include "common/mounts.h"
 #include "worker/storage/store.h"
 
 static int
@@ -73,18 +74,17 @@ kernel_fiemap(int fd, struct fiemap *map)
 static bool
 kernel_shows_old_blocks(int fd)
 {
-	char device[32], *line = NULL;
-	size_t capacity = 0;
+	struct mounts_entry mount;
+	char device[32];
 	bool found = false;
 	struct stat st;
 	FILE *mounts;
 
-	if (fstat(fd, &st) == -1 || (mounts = fopen("/proc/self/mountinfo", "re")) == NULL)
+	if (fstat(fd, &st) == -1 || (mounts = fopen(MOUNTS_TABLE, "re")) == NULL)
 		return false;
-	snprintf(device, sizeof(device), " %u:%u ", major(st.st_dev), minor(st.st_dev));
-	while (!found && getline(&line, &capacity, mounts) != -1)
-		found = strstr(line, device) != NULL && strstr(line, ",data=writeback") != NULL;
-	free(line);
+	snprintf(device, sizeof(device), "%u:%u", major(st.st_dev), minor(st.st_dev));
+	while (!found && mounts_read_next(mounts, &mount))
+		found = strcmp(mount.device, device) == 0 && strstr(mount.options, ",data=writeback") != NULL;
 	fclose(mounts);
 	return found;
 }

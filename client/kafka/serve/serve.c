@@ -22,7 +22,7 @@
 #include "client/kafka/serve/requests.h"
 #include "client/kafka/serve/streams.h"
 #include "common/service/acceptor.h"
-#include "common/service/process.h"
+#include "common/process.h"
 
 enum { KAFKA_DESCRIPTORS = 512, ACCEPT_RETRY_MS = 250, READY_CHECK_MS = 5, STOP_CHECK_MS = 10 };
 

@@ -4,7 +4,6 @@
 #include "client/tool/bench/plan.h"
 
 #include <sys/param.h>
-#include <sys/resource.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -14,6 +13,7 @@
 #include "client/tool/cli/verb.h"
 #include "common/clock.h"
 #include "common/codec.h"
+#include "common/process.h"
 
 enum {
 	MIB = 1024 * 1024,
@@ -188,15 +188,12 @@ static int
 raise_file_limit(const struct plan *plan)
 {
 	int64_t needed = SPARE_FILES + plan->senders + (int64_t)plan->receivers * (plan->partition_count + 1);
-	struct rlimit limit = { 0 };
+	int64_t limit = process_raise_descriptor_limit();
 
-	getrlimit(RLIMIT_NOFILE, &limit);
-	limit.rlim_cur = limit.rlim_max;
-	setrlimit(RLIMIT_NOFILE, &limit);
-	if ((rlim_t)needed <= limit.rlim_max)
+	if (needed <= limit)
 		return TOOL_DONE;
-	tool_say("this run needs %" PRId64 " open files, but the limit is %ju; lower --connections, or raise ulimit -Hn", needed,
-	    (uintmax_t)limit.rlim_max);
+	tool_say("this run needs %" PRId64 " open files, but the limit is %" PRId64 "; lower --connections, or raise ulimit -Hn",
+	    needed, limit);
 	return TOOL_USAGE;
 }
 

@@ -2,7 +2,6 @@
  * `logbroker consume`, `replay`, `follow` and `tail`: a subscription, with different defaults, whose batches go to a sink.
  */
 #include <sys/param.h>
-#include <sys/resource.h>
 
 #include <errno.h>
 #include <inttypes.h>
@@ -20,6 +19,7 @@
 #include "client/tool/cli/verb.h"
 #include "client/tool/consume/waiting.h"
 #include "common/clock.h"
+#include "common/process.h"
 
 enum {
 	CONSUME_POLL_MS = 250,		/* limits how much of a suspension (Ctrl-Z) counts as waiting */
@@ -252,16 +252,6 @@ name_reader(struct consume *consume)
 	lb_subscription_set_reader(consume->subscription, reporter->name, reporter->follows);
 }
 
-/* A connection for each partition takes a descriptor; what the system allows without asking is taken. */
-static void
-raise_descriptor_limit(void)
-{
-	struct rlimit before;
-
-	if (getrlimit(RLIMIT_NOFILE, &before) == 0)
-		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ before.rlim_max, before.rlim_max });
-}
-
 /* ---- the loop ---- */
 
 static int
@@ -485,7 +475,7 @@ verb_consume(const struct options *options)
 		result = select_partitions(&consume);
 	if (result != TOOL_DONE)
 		goto end;
-	raise_descriptor_limit();
+	process_raise_descriptor_limit();	/* each partition may need a connection */
 	if (tool_catch_stop() != 0)
 		tool_say("cannot catch signals: %s", tool_explain(errno));
 	consume.timestamps = (struct timestamps){ .options = options, .topic = consume.topic,

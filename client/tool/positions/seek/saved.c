@@ -1,7 +1,6 @@
 /* See saved.h. */
 #include "client/tool/positions/seek/saved.h"
 
-#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include <errno.h>
@@ -16,6 +15,7 @@
 #include "client/tool/positions/follower.h"
 #include "client/tool/positions/shares.h"
 #include "client/tool/positions/seek/holders.h"
+#include "common/process.h"
 
 enum { NAME_BYTES = PATH_MAX + 32, OPEN_FLAGS = O_CLOEXEC | O_NONBLOCK | O_NOCTTY };
 
@@ -142,11 +142,9 @@ lock_partition(struct saved *saved, int32_t partition)
 static int
 lock_directory(struct saved *saved, const struct target *target)
 {
-	struct rlimit limit;
 	int result = TOOL_DONE;
 
-	if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
-		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ limit.rlim_max, limit.rlim_max });
+	process_raise_descriptor_limit();
 	for (int32_t i = 0; i < saved->lock_count && result == TOOL_DONE; i++)
 		if (checkpoint_holds(&saved->positions, i) && target_chooses(target, i))
 			result = lock_partition(saved, i);

@@ -1,5 +1,5 @@
 /* Putting in order what was inherited; see process.h. */
-#include "common/service/process.h"
+#include "common/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
