@@ -3,7 +3,7 @@
     compat_libraries.py RELEASE_DIRECTORY LANGUAGE GATEWAY_ADDRESS GATEWAY_PID
 
 compat.sh starts the broker and the gateway; the last check stops the gateway.
-Each driver uses the library of its own source tree; see tests/libraries/drivers.py.
+Each driver uses the library of its own source tree; see tests/kit/drivers.py.
 """
 
 import json
@@ -14,13 +14,12 @@ import sys
 from pathlib import Path
 from typing import Any
 
-TOP = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(TOP / "tests/examples"), str(TOP / "tests/libraries")]
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 
-from drivers import PATIENCE, Driver, Handle, start_driver  # noqa: E402
-from jobs import Job, catch_up, read_ledger  # noqa: E402
-from rules_until import follow_to_end, join, take_rest  # noqa: E402
-from scene import WITH_PRODUCER, make_records, same, until  # noqa: E402
+from kit import TOP
+from kit.checks import same
+from kit.consumers import Job, catch_up, follow_to_end, join, read_ledger, take_rest
+from kit.drivers import PATIENCE, WITH_PRODUCER, Driver, Handle, make_records, start_driver, until
 
 RELEASE, LANGUAGE, GATEWAY, GATEWAY_PID = sys.argv[1:]
 KEYS = ["a", "b", "c", "d", "a b&c=%", "\xff"]

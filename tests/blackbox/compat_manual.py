@@ -12,12 +12,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-TOP = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(TOP / "tests/examples"), str(TOP / "tests/libraries")]
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 
-from drivers import PATIENCE  # noqa: E402
-from manual import list_displays  # noqa: E402
-from scene import same, until  # noqa: E402
+from kit.checks import same
+from kit.drivers import PATIENCE, until
+from kit.manual import list_displays
 
 RELEASE, TREE, LANGUAGE, GATEWAY = sys.argv[1:]
 LIBRARY = Path(TREE, "client", LANGUAGE)

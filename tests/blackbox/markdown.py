@@ -13,9 +13,10 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "examples"))
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 
-from manual import PAGES, TOP, list_displays, unescape  # noqa: E402
+from kit import TOP  # noqa: E402
+from kit.manual import PAGES, list_displays, unescape  # noqa: E402
 
 COPY = TOP / "man/markdown"
 READMES = [TOP / folder / "README.md" for folder in (".", "client/python", "client/go", "client/node")]

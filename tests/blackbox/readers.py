@@ -23,23 +23,25 @@ import shlex
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from fnmatch import fnmatch
+from functools import partial
 from itertools import product
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path.append(str(Path(__file__).resolve().parents[1] / "continuous"))
-from powercut import Ext4Disk  # noqa: E402
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
+from kit import SCALE  # noqa: E402
+from kit.checks import Failure, check, wait_or_fail  # noqa: E402
+from kit.powercut import Ext4Disk  # noqa: E402
 
 PARTITIONS = range(3)
 PATIENCE_SECONDS = 120
 DONE, INTERNAL, PARTLY, COMMAND_FAILED = 0, 1, 7, 10
 OPTIONS = {"exec": "--exec", "batch": "--exec-batch", "all": "--exec-all"}
+wait_until = partial(wait_or_fail, seconds=PATIENCE_SECONDS, pause=0.005)
 
 # A record is "PARTITION-OFFSET PADDING". The environment names the records at which a reader pauses, waits for the file "released",
 # or fails. The wait also ends when an interrupted campaign removes its directory.
@@ -111,22 +113,6 @@ DISK_MISHAPS = [
     Mishap("a power cut", "HOLD_AT", signal.SIGKILL, to_group=True, cuts_power=True),
     Mishap("a power cut after the run", cuts_power=True),
 ]
-
-
-class Failure(Exception):
-    pass
-
-
-def require(condition: bool, message: str) -> None:
-    if not condition:
-        raise Failure(message)
-
-
-def wait_until(condition: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not condition():
-        require(time.monotonic() < deadline, f"waited {PATIENCE_SECONDS} s for {what}")
-        time.sleep(0.005)
 
 
 class Disk(Ext4Disk):
@@ -241,7 +227,7 @@ class Case:
         reached = list(self.positions)
         for line in self.read_ledger()[:-1]:
             expected = [self.format_record(p, reached[p]) for p in PARTITIONS if reached[p] < len(self.paddings[p])]
-            require(line in expected, f"the ledger has '{line[:40]}' of {len(line)} bytes, but the next offsets are {reached}")
+            check(line in expected, f"the ledger has '{line[:40]}' of {len(line)} bytes, but the next offsets are {reached}")
             reached[int(line[0])] += 1
             self.finished += 1
         return reached
@@ -251,10 +237,10 @@ class Case:
         rows = map(json.loads, self.call_tool("topics", "--checkpoint", self.checkpoint, "-o", "jsonl").splitlines())
         before, self.positions = self.positions, [row["position"] for row in rows]
         for p in PARTITIONS:
-            require(self.positions[p] <= reached[p], f"skipped offsets {reached[p]} to {self.positions[p] - 1} of partition {p}")
-            require(self.positions[p] >= before[p], f"partition {p} went back from {before[p]} to {self.positions[p]}")
+            check(self.positions[p] <= reached[p], f"skipped offsets {reached[p]} to {self.positions[p] - 1} of partition {p}")
+            check(self.positions[p] >= before[p], f"partition {p} went back from {before[p]} to {self.positions[p]}")
         if self.way == "all":
-            require(self.positions in (before, self.list_ends()), f"only a part of the run counts: {self.positions}")
+            check(self.positions in (before, self.list_ends()), f"only a part of the run counts: {self.positions}")
         return [f"{p}-{offset}" for p in PARTITIONS for offset in range(self.positions[p], reached[p])]
 
     def list_statuses(self, mishap: Mishap) -> list[int]:
@@ -270,15 +256,15 @@ class Case:
     def check_run(self, verb: str, mishap: Mishap) -> None:
         status = self.tool.returncode
         repeated = self.check_positions(self.check_ledger())
-        require(status in self.list_statuses(mishap), f"the tool's status is {status}")
+        check(status in self.list_statuses(mishap), f"the tool's status is {status}")
         if mishap in DISK_MISHAPS or mishap.signal == signal.SIGKILL:
             return
         if self.way == "exec" or mishap in (CALM, STOP):
             may_have_finished = mishap.variable == "FAIL_AFTER" or mishap.to_group
             allowed = [line.split()[0] for line in self.read_ledger()[-2:-1] if may_have_finished]
-            require(repeated in ([], allowed), f"the next run repeats {repeated}")
+            check(repeated in ([], allowed), f"the next run repeats {repeated}")
         if verb == "consume" and status == DONE:
-            require(self.positions == self.list_ends(), f"status 0 at {self.positions}, but the ends are {self.list_ends()}")
+            check(self.positions == self.list_ends(), f"status 0 at {self.positions}, but the ends are {self.list_ends()}")
 
     def choose_free_bytes(self, choices: random.Random) -> int:
         """Adds a large record, so that the unread ones cannot fit."""
@@ -350,7 +336,6 @@ def main() -> int:
     parser.add_argument("pattern", nargs="?", default="*")
     options = parser.parse_args()
     seed = os.environ.get("LOGBROKER_TEST_SEED") or str(random.randrange(10**9))
-    scale = int(os.environ.get("LOGBROKER_TEST_SCALE") or 1)
     verbs = ["consume", "follow"]
     kinds = [*product(["exec", "batch"], verbs, READERS), *product(["all"], ["consume"], READERS), *product(["file"], verbs)]
     cases = [case for case in (Case(*kind) for kind in kinds) if fnmatch(case.topic, options.pattern)]
@@ -359,10 +344,10 @@ def main() -> int:
     print(f"LOGBROKER_TEST_SEED={seed}", flush=True)
     signal.signal(signal.SIGINT, signal.default_int_handler)  # the readers would inherit an ignored SIGINT
     with ThreadPoolExecutor(4) as pool:
-        passed = list(pool.map(lambda case: case.run(seed, scale, options.disks), cases))
+        passed = list(pool.map(lambda case: case.run(seed, SCALE, options.disks), cases))
     if all(passed):
         return 0
-    print(f"run again with LOGBROKER_TEST_SEED={seed} LOGBROKER_TEST_SCALE={scale}")
+    print(f"run again with LOGBROKER_TEST_SEED={seed} LOGBROKER_TEST_SCALE={SCALE}")
     return 1
 
 

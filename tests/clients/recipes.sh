@@ -13,7 +13,8 @@ export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$top/client/python
 
 # print_recipe PAGE TEXT: prints the display that contains TEXT, for $gateway and this directory.
 print_recipe() {
-	PYTHONPATH=$top/tests/examples python3 -c 'import sys, manual; print(manual.Display(*sys.argv[1:]).text(), end="")' "$@" |
+	PYTHONPATH=$top/tests python3 -c 'import sys; from kit import manual
+print(manual.Display(*sys.argv[1:]).text(), end="")' "$@" |
 	    sed -E "s,/opt/logbroker-venv,$venv,; s,//[a-z0-9.]+:9[01]94/,//$gateway/,; s,/(opt|var/lib|etc/systemd/system)/,./,g" |
 	    sed "s,/usr/share/logbroker,$top/client,; s/Path.home()/Path()/"
 }

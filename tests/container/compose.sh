@@ -62,7 +62,7 @@ docker() {
 
 # display TEXT [PAGE]: prints the page's display that has this text; for a session, only its commands.
 display() {
-	PYTHONPATH=$top/tests/examples python3 -B -c 'import sys, manual
+	PYTHONPATH=$top/tests python3 -B -c 'import sys; from kit import manual
 text = manual.Display(sys.argv[2], sys.argv[1]).text()
 print("".join(manual.split_commands(text)) if text.startswith("$ ") else text, end="")' "$1" "${2:-logbroker-containers.7}"
 }

@@ -45,7 +45,7 @@ kubectl() {
 
 # display TEXT: prints the commands of the page's display that has this text.
 display() {
-	PYTHONPATH=$top/tests/examples python3 -B -c 'import sys, manual
+	PYTHONPATH=$top/tests python3 -B -c 'import sys; from kit import manual
 print(manual.Commands("logbroker-containers.7", sys.argv[1]).text())' "$1"
 }
 

@@ -12,7 +12,7 @@ test_helpers += %D%/reports.so
 %C%_reports_so_LDADD =
 
 # The part backups of ./runtests runs the campaign, and the part powercut a sample of it.
-EXTRA_DIST += %D%/campaign.py %D%/campaign_check.py %D%/campaign_load.py %D%/campaign_writer.py %D%/powercut.py
+EXTRA_DIST += %D%/campaign.py %D%/campaign_check.py %D%/campaign_load.py %D%/campaign_writer.py
 EXTRA_DIST += %D%/stop_campaign.py
 test_helpers += %D%/campaign.so
 %C%_campaign_so_SOURCES = %D%/campaign_preload.c tests/faults/fortified.c

@@ -28,10 +28,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 sys.dont_write_bytecode = True
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 from campaign_check import Restore, find_points, parse_time  # noqa: E402
-from campaign_load import PARTITIONS, RETENTION, Broker, Load, Partition, run_tool, wait_for  # noqa: E402
+from campaign_load import PARTITIONS, RETENTION, Broker, Load, Partition, run_tool, wait_until  # noqa: E402
 from campaign_writer import CHANGES, Writer  # noqa: E402
-from powercut import Ext4Disk, StrictDisk  # noqa: E402
+from kit.powercut import Ext4Disk, StrictDisk  # noqa: E402
 
 KILLS = ["writer", "writer", "broker", "worker"]
 CUTS = ["power", "power", "power", "writer"]  # A kill leaves unflushed changes for the next cut.
@@ -74,7 +75,7 @@ class Campaign:
             self.start_broker()
             stack.callback(self.broker.kill)
             stack.callback(self.load.stop)
-            wait_for("the consumers", lambda: all(saved.before(("kept", 0), time.time()) for saved in self.load.saved.values()))
+            wait_until(lambda: all(saved.before(("kept", 0), time.time()) for saved in self.load.saved.values()), "the consumers")
             if self.case.victims:
                 self.run_mishaps(count)
             else:
@@ -97,7 +98,7 @@ class Campaign:
             with self.make_writer():
                 self.writer.hold_at([CHANGES] * calls)
                 self.writer.start()
-                self.await_writer(f"call {calls}", self.writer.arrived.is_set)
+                self.await_writer(self.writer.arrived.is_set, f"call {calls}")
                 self.strike("power", losses)
                 self.await_points()
                 self.stop_writer()
@@ -117,13 +118,13 @@ class Campaign:
             self.await_points()
             if self.case.expires:
                 self.await_expiry()
-            wait_for("removals", lambda: all(start or topic == "kept" for (topic, _), start in self.find_starts().items()))
+            wait_until(lambda: all(start or topic == "kept" for (topic, _), start in self.find_starts().items()), "removals")
             self.load.stop()
             self.stop_writer()
 
     def await_expiry(self) -> None:
         newest = max(self.writer.dest.iterdir())
-        self.await_writer(f"the expiry of {newest.name}", lambda: not newest.exists())
+        self.await_writer(lambda: not newest.exists(), f"the expiry of {newest.name}")
         left = [folder.name for folder in self.writer.dest.iterdir() if folder < newest]
         assert not left, f"these folders did not expire: {left}"
         self.counts["folders"] = int(newest.name.split("-")[0])
@@ -136,7 +137,7 @@ class Campaign:
         calls = self.chance.choices(moments, [1, 1, 4, 2, 1][:len(moments)])[0]
         if calls:
             self.writer.hold_at(calls)
-            self.await_writer(f"the calls {calls}", self.writer.arrived.is_set)
+            self.await_writer(self.writer.arrived.is_set, f"the calls {calls}")
         else:
             time.sleep(self.chance.uniform(0, 0.3))
 
@@ -196,7 +197,7 @@ class Campaign:
 
     def await_points(self) -> None:
         now = time.time()
-        self.await_writer("a new point", lambda: self.note_confirmed() > now)
+        self.await_writer(lambda: self.note_confirmed() > now, "a new point")
 
     def check_next_point(self) -> None:
         """Later points could hide a fault of the first one after a mishap."""
@@ -210,12 +211,12 @@ class Campaign:
             restore.check_starts(starts)
         self.writer.release()
 
-    def await_writer(self, what: str, condition: Callable[[], bool]) -> None:
+    def await_writer(self, condition: Callable[[], bool], what: str) -> None:
         def check() -> bool:
             self.check_writer()
             return condition()
 
-        wait_for(what, check)
+        wait_until(check, what)
 
     def check_writer(self) -> None:
         assert self.writer.process.poll() is None, f"the writer has exited with {self.writer.process.returncode}"

@@ -1,7 +1,6 @@
 """The broker of campaign.py and its clients, which note what was acknowledged, trimmed and consumed, and when."""
 
 import contextlib
-import fcntl
 import math
 import os
 import random
@@ -15,11 +14,14 @@ import threading
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
-from typing import Any
 
-LIBRARY = Path(__file__).resolve().parents[2] / "client/python"
-BUILD = Path(os.environ.get("LOGBROKER_BUILD", ".")).resolve()
+from kit import BUILD, TOP
+from kit.broker import BrokerProcess, await_lock, list_children
+from kit.checks import wait_or_fail
+
+LIBRARY = TOP / "client/python"
 TOPICS = {"kept": 2, "sized": 2, "aged": 1, "trimmed": 2}
 PARTITIONS = [(topic, number) for topic, count in TOPICS.items() for number in range(count)]
 RETENTION = "[topic sized]\nretention_bytes = 24KiB\n[topic aged]\nretention_age = 2s\n"
@@ -29,14 +31,7 @@ consumer = logbroker.Topic(sys.argv[1]).consumer(sys.argv[2])
 consumer.run(lambda got: os.write(1, b"%d %d %d\\n" % (got.partition, got.offset, got.offset + 1)))  # A kill could tear a print.
 """
 Partition = tuple[str, int]
-
-
-def wait_for(what: str, condition: Callable[[], Any]) -> Any:  # noqa: ANN401
-    deadline = time.monotonic() + 120
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.05)
-    return result
+wait_until = partial(wait_or_fail, seconds=120, pause=0.05)
 
 
 def run_tool(*arguments: object, statuses: tuple[int, ...] = (0,)) -> subprocess.CompletedProcess[str]:
@@ -73,22 +68,14 @@ class Broker:
         (self.home / "broker.ini").write_text(
             f"[broker]\nlisten = unix:{self.address}\ncontrol = {self.control}\nhttp = off\ndata_dir = {self.home}/data\n"
             f"{settings}")
-        with open(self.home / "broker.err", "a") as log, open(log.name) as reader:
-            before = log.tell()
-            self.process = subprocess.Popen([BUILD / "logsupervisor", "-f", self.home / "broker.ini"], stderr=log, process_group=0)
-
-            def find_line() -> re.Match[str] | None:
-                reader.seek(before)
-                assert self.process.poll() is None, f"the broker did not start: {reader.read()}"
-                return re.search(ready, reader.read(), re.M)
-
-            return wait_for("the broker", find_line)
+        self.process = BrokerProcess(self.home, process_group=0)
+        return wait_until(lambda: self.process.find_line(ready), "the broker")
 
     def find_children(self) -> dict[int, str]:
         names = {}
-        for pid in Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split():
+        for pid in list_children(self.process.pid):
             with contextlib.suppress(OSError):
-                names[int(pid)] = Path(f"/proc/{pid}/comm").read_text()
+                names[pid] = Path(f"/proc/{pid}/comm").read_text()
         return names
 
     def kill_worker(self, index: int) -> None:
@@ -103,11 +90,7 @@ class Broker:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         kill_group(self.process)
-        self.await_lock()
-
-    def await_lock(self) -> None:
-        with open(self.home / "data/lock") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)  # Workers hold it a little longer than a killed supervisor.
+        await_lock(self.home / "data")
 
     @contextlib.contextmanager
     def connect(self) -> Iterator[socket.socket]:

@@ -9,8 +9,9 @@ import threading
 import time
 from pathlib import Path
 
-from campaign_load import BUILD, Load, kill_group
-from powercut import Ext4Disk, StrictDisk
+from campaign_load import Load, kill_group
+from kit import BUILD
+from kit.powercut import Ext4Disk, StrictDisk
 
 CHANGES = ["create", "write", "flush", "rename", "mkdir", "unlink"]
 

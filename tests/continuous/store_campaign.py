@@ -16,8 +16,10 @@ import resource
 import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 sys.dont_write_bytecode = True
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 from store import BUSY, ENDINGS, Cut, Fault, LostAnswer, Request  # noqa: E402
 from store_kit import TOP, Program, Site, expect_status, finish, open_site, passes  # noqa: E402
 

@@ -14,21 +14,13 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 
 sys.dont_write_bytecode = True
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
+from kit.broker import list_children  # noqa: E402
 from store import BUSY, DENIED, NOT_FOUND, Cut, Fault, LostAnswer, Request  # noqa: E402
-from store_kit import (  # noqa: E402
-    OTHER_PASSWORD,
-    PASSWORD,
-    TOP,
-    Program,
-    Site,
-    expect_status,
-    finish,
-    list_children,
-    open_site,
-    passes,
-)
+from store_kit import OTHER_PASSWORD, PASSWORD, TOP, Program, Site, expect_status, finish, open_site, passes  # noqa: E402
 from store_sftp import serve_sftp  # noqa: E402
 
 PLAIN, CRYPT, BOTH = ["plain"], ["crypt"], ["plain", "crypt"]

@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 from store import Object, Store  # noqa: E402
 from store_week import PIECES, ROUND_TRIP_S, digest_piece, edit_state  # noqa: E402
 

@@ -7,7 +7,7 @@ import socket
 import threading
 import time
 
-from store_kit import Site, wait_for
+from store_kit import Site, wait_until
 
 
 class Relay:
@@ -65,7 +65,7 @@ def serve_sftp(site: Site, round_trip_s: float, limit: int = 1000) -> Relay:
     log = site.home / "server.log"
     site.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", "key")
     site.start(log, ["rclone", "serve", "sftp", "served", "--addr=127.0.0.1:0", "--key=key", "--authorized-keys=key.pub"])
-    wait_for("the SFTP server", lambda: "listening on" in log.read_text())
+    wait_until(lambda: "listening on" in log.read_text(), "the SFTP server")
     relay = Relay(int(re.findall(r"listening on .*:(\d+)", log.read_text())[0]), round_trip_s, limit)
     site.stack.callback(relay.close)
     (site.home / "known_hosts").write_text(f"[127.0.0.1]:{relay.port} {(site.home / 'key.pub').read_text()}")

@@ -14,13 +14,15 @@ from functools import partial
 from pathlib import Path
 
 sys.dont_write_bytecode = True
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
+import kit  # noqa: E402
 from store import Object  # noqa: E402
 from store_kit import ROUND_S, TOP, Site, expect_status, finish, open_site, passes  # noqa: E402
 from store_sftp import serve_sftp  # noqa: E402
 
 PIECES = 7 * 86400 // ROUND_S
 ROUND_TRIP_S = 0.02
-UNIT = Path(__file__).resolve().parents[2] / "etc/logbroker-backup.service.in"
+UNIT = kit.TOP / "etc/logbroker-backup.service.in"
 
 
 def make_crc_row(value: int) -> int:

@@ -11,9 +11,10 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from case import Failure
-from drivers import Driver, Handle
-from machine import SOURCES, Record, parse_record, wait_until
+from kit import TOP
+from kit.checks import Failure
+from kit.drivers import Driver, Handle
+from machine import Record, parse_record, wait_until
 
 LARGE_BYTES = 40_000  # too large for the worker's journal
 Append = Callable[[str], tuple[int, int]]  # returns the partition and the offset, or raises one of ERRORS
@@ -69,10 +70,10 @@ class Clients:
         tool = self.start_process("logbroker", "follow", "-o", "jsonl", "events")
         self.start_thread(self.follow, "tool", (parse_record(line) for line in tool.stdout if line.endswith("\n")))
         drivers = {
-            "Python": Driver([sys.executable, "-S", f"{SOURCES}/tests/libraries/python/driver.py"],
+            "Python": Driver([sys.executable, "-S", f"{TOP}/tests/libraries/python/driver.py"],
                              {"DRIVER_CACHE": f"{programs}/pycache"}),
             "Go": Driver([f"{programs}/go-driver"], {}),
-            "Node.js": Driver(["node", f"{SOURCES}/tests/libraries/node/driver.mjs"], {}),
+            "Node.js": Driver(["node", f"{TOP}/tests/libraries/node/driver.mjs"], {}),
         }
         for name, driver in drivers.items():
             self.processes.append(driver.process)
@@ -136,7 +137,7 @@ class Clients:
             self.append("HTTP", 100)
             return False
 
-        wait_until("the followers", has_all, 0.2)
+        wait_until(has_all, "the followers", pause=0.2)
         for name in self.producers:
             self.append(name, 100)
 

@@ -26,14 +26,15 @@ from collections import Counter
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("examples", "libraries")]
-from case import Failure  # noqa: E402
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 from clients import Clients, Ledger  # noqa: E402
-from machine import MKFS_OPTIONS, SOURCES, Broker, Disk, run, wait_until  # noqa: E402
+from kit import BUILD, SCALE, TOP  # noqa: E402
+from kit.checks import Failure, run  # noqa: E402
+from kit.slowdisk import MKFS_OPTIONS, Disk  # noqa: E402
+from machine import Broker, wait_until  # noqa: E402
 from thin import run_fills  # noqa: E402
 
 CASES = [f"{file_system}-{partitions}" for partitions in (8, 1) for file_system in MKFS_OPTIONS] + ["thin-load", "thin-queue"]
-SCALE = int(os.environ.get("LOGBROKER_TEST_SCALE", 1))
 UNSHARE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--net", "--pid", "--mount-proc", "--kill-child"]
 
 
@@ -66,10 +67,10 @@ class Cuts:
 
     def await_appends(self, count: int) -> None:
         goal = len(self.ledger.acknowledged) + count
-        wait_until(f"{count} appends", lambda: len(self.ledger.acknowledged) >= goal or self.clients.errors)
+        wait_until(lambda: len(self.ledger.acknowledged) >= goal or self.clients.errors, f"{count} appends")
 
     def await_journal(self) -> None:
-        wait_until("a journal", self.broker.read_journal_headers, 0.05)
+        wait_until(self.broker.read_journal_headers, "a journal", pause=0.05)
         self.await_appends(100)
 
     def cut(self, moment: str) -> None:
@@ -114,7 +115,7 @@ class Cuts:
 
         self.start_load()
         self.await_journal()
-        wait_until("the flushes that empty the journal", is_emptying)
+        wait_until(is_emptying, "the flushes that empty the journal")
         self.cut("while it was emptied")
 
     def cut_after_emptying(self) -> None:
@@ -124,7 +125,7 @@ class Cuts:
         self.start_load()
         self.await_journal()
         first = self.broker.read_journal_headers()
-        wait_until("an emptied journal", is_emptied, 0.02)
+        wait_until(is_emptied, "an emptied journal", pause=0.02)
         self.await_appends(random.randrange(10))
         self.cut("after it was emptied")
 
@@ -174,13 +175,13 @@ def run_inside(name: str, programs: Path) -> int:
     return 0
 
 
-def compile_programs(build: Path, programs: Path) -> None:
+def compile_programs(programs: Path) -> None:
     """Make does not build them, so that the cases also run against the build of an earlier release."""
     compiler = [os.environ.get("CC", "gcc"), "-std=c23", "-D_GNU_SOURCE", "-O2", "-Wall", "-Wextra", "-Werror"]
-    run(*compiler, "-o", programs / "disk", SOURCES / "tests/slowdisk/disk.c")
-    run(*compiler, "-o", programs / "producer", f"-I{SOURCES}/client/lib", SOURCES / "tests/cuts/producer.c",
-        build / ".libs/liblogbroker.a", "-pthread")
-    run("env", "-C", SOURCES / "tests/libraries/go", "go", "build", "-buildvcs=false", "-tags=netgo", "-o", programs / "go-driver")
+    run(*compiler, "-o", programs / "disk", TOP / "tests/slowdisk/disk.c")
+    run(*compiler, "-o", programs / "producer", f"-I{TOP}/client/lib", TOP / "tests/cuts/producer.c",
+        BUILD / ".libs/liblogbroker.a", "-pthread")
+    run("env", "-C", TOP / "tests/libraries/go", "go", "build", "-buildvcs=false", "-tags=netgo", "-o", programs / "go-driver")
 
 
 def find_obstacle(name: str) -> str | None:
@@ -196,17 +197,16 @@ def main() -> int:
     sys.stdout.reconfigure(line_buffering=True)
     if sys.argv[1:2] == ["--inside"]:
         return run_inside(sys.argv[2], Path(sys.argv[3]))
-    build = Path(os.environ.get("LOGBROKER_BUILD", ".")).resolve()
     names = [name for name in CASES if any(fnmatch.fnmatch(name, pattern) for pattern in sys.argv[1:] or ["*"])]
-    if not names or not (build / "logsupervisor").exists():
+    if not names or not (BUILD / "logsupervisor").exists():
         sys.exit(__doc__)
-    os.environ.update(PATH=f"{build}:{os.environ['PATH']}:/usr/sbin:/sbin", LOGBROKER_CONTROL="control.sock")
+    os.environ.update(PATH=f"{BUILD}:{os.environ['PATH']}:/usr/sbin:/sbin", LOGBROKER_CONTROL="control.sock")
     os.environ.pop("LOGBROKER_ADDR", None)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     programs = Path(tempfile.mkdtemp(prefix="cuts-")).resolve()
     failures = 0
     try:
-        compile_programs(build, programs)
+        compile_programs(programs)
         for name in names:
             if obstacle := find_obstacle(name):
                 print(f"SKIPPED {name}: {obstacle}")

@@ -4,13 +4,13 @@ import os
 import random
 import signal
 import tempfile
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from case import Failure
 from clients import connect_http, make_text
-from machine import Broker, Disk, Record
+from kit.checks import Failure, wait_for
+from kit.slowdisk import Disk
+from machine import Broker, Record
 
 
 class Fill:
@@ -52,9 +52,8 @@ class Fill:
             self.disk.limit_space(0)
             self.disk.process.send_signal(signal.SIGSTOP)
             results = threads.map(self.append, self.partitions)
-            deadline = time.monotonic() + 3  # A write may have to wait for the disk.
-            while time.monotonic() < deadline and any(path.stat().st_size == size for path, size in sizes.items()):
-                time.sleep(0.05)
+            # A write may have to wait for the disk.
+            wait_for(lambda: all(path.stat().st_size != size for path, size in sizes.items()), seconds=3, pause=0.05)
             self.disk.process.send_signal(signal.SIGCONT)
             if all(list(results)):
                 raise Failure("the full volume has refused no record")

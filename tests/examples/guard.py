@@ -7,7 +7,8 @@ rows_*.py. Output, tables, settings and single commands need neither.
 import re
 from collections.abc import Iterator
 
-from manual import PAGES, READMES, TOP, Display, File, Source, list_displays, split_commands
+from kit import TOP
+from kit.manual import PAGES, READMES, Display, File, Source, list_displays, split_commands
 
 # Matches any sign that an example uses the broker.
 CLIENT = r"""\blogbroker\ (?:\S+\ )*?(?:produce|consume|replay|follow|tail|dump)\b | \blogbroker-(?:journal|kafka\ mirror)\b

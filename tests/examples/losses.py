@@ -3,9 +3,10 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from case import Case, Failure, require
-from roles import Role
-from verdict import Observed
+from kit.case import Case, require
+from kit.checks import Failure
+from kit.roles import Role
+from kit.verdict import Observed
 
 
 @dataclass

@@ -5,12 +5,13 @@ import re
 import subprocess
 from pathlib import Path
 
-from case import Case, Failure, run
+from kit.case import Case
+from kit.checks import Failure, run
+from kit.manual import Display, File
+from kit.roles import Follower, OneShot, Role, Writer
+from kit.table import ENDS, REPORTS, SURVIVES, Row, expect
 from losses import AddedPartition, OldPartitions
-from manual import Display, File
-from roles import Follower, OneShot, Role, Writer
 from rows_java import Drill
-from table import ENDS, REPORTS, SURVIVES, Row, expect
 
 PAGE = "liblogbroker.3"
 COMPILE = 'cc -Wall -Wextra -Werror -pthread -I"$TOP/client/lib" -L"$LOGBROKER_BUILD/.libs" example.c -o example'

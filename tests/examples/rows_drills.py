@@ -12,11 +12,13 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from case import NATIVE_PORT, Case, Failure, require, run, wait_for
-from manual import TOP, Commands, Display, File, Session
-from roles import Role, find_numbers, make_record
-from table import SURVIVES, Row, expect
-from verdict import Observed
+from kit import TOP
+from kit.case import NATIVE_PORT, Case, require
+from kit.checks import Failure, run, wait_for
+from kit.manual import Commands, Display, File, Session
+from kit.roles import Role, find_numbers, make_record
+from kit.table import SURVIVES, Row, expect
+from kit.verdict import Observed
 
 OPERATIONS, CONSUMERS_PAGE, BACKUPS = "logbroker-operations.7", "logbroker-consumers.7", "logbroker-backup.7"
 PROGRAMS = {"mailer.py": Display(CONSUMERS_PAGE, "send_mail"), "audit.mjs": Display("logbroker-libraries.3", "console.log")}

@@ -6,21 +6,20 @@ import os
 import random
 import signal
 import subprocess
-import sys
 import zlib
 from base64 import b64encode
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from case import Case, Failure, list_processes, require
-from manual import TOP, Commands, Display, Session, Source
-from roles import MARK, Role, after_marks
-from table import SURVIVES, Expected, Row, caught, expect
-from verdict import Observed
-
-sys.path.append(str(TOP / "tests/continuous"))
-from powercut import Ext4Disk  # noqa: E402
+from kit.broker import list_processes
+from kit.case import Case, require
+from kit.checks import Failure
+from kit.manual import Commands, Display, Session, Source
+from kit.powercut import Ext4Disk
+from kit.roles import MARK, Role, after_marks
+from kit.table import SURVIVES, Expected, Row, caught, expect
+from kit.verdict import Observed
 
 TOOL, TUTORIAL = "logbroker.1", "logbroker-tutorial.7"
 HOME = Path("home")  # the disk; a checkpoint outside it survives what the records may not

@@ -2,24 +2,14 @@
 
 from dataclasses import dataclass, replace
 
-from case import Case
-from manual import Display, File, Session
-from roles import Counter, Follower, OneShot, Writer
-from table import ENDS, REPEATS, SHORT_LINGER, SURVIVES, Row, expect
+from kit.manual import Display, File, Session
+from kit.nginx import NGINX_CONF, UNPACK, UNPACKED, behind_nginx, start_nginx
+from kit.roles import Counter, Follower, OneShot, Writer
+from kit.table import ENDS, REPEATS, SHORT_LINGER, SURVIVES, Row, expect
 
 PAGE = "loggateway.8"
 BROWSERS = {"chromium": "chromium", "firefox": "firefox-esr"}
 ORIGIN = "[gateway]\nallow_origin = http://localhost:3000"
-UNPACK = 'bash "$TOP/tests/clients/unpack.sh"'
-UNPACKED = '"$TOP"/build/clients/debian/usr'
-NGINX_CONF = """daemon off; master_process off; user root; pid nginx.pid; error_log stderr;
-events {}
-http {
-    access_log off;
-    client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; uwsgi_temp_path temp; scgi_temp_path temp;
-    include site.conf;
-}
-"""
 # Like Caddy and HAProxy, and unlike the recipe, this proxy answers every request with 502 while the gateway is away.
 PLAIN_PROXY = "server { listen 8080; location / { proxy_pass http://127.0.0.1:9094; proxy_set_header Host localhost; } }"
 SYSLOG_NG = f"""libraries=({UNPACKED}/lib/*/)
@@ -51,10 +41,6 @@ class FetchingBuyer(Counter):
     mishaps = ("calm", "lost")
 
 
-def start_nginx(case: Case, port: int = 443) -> None:
-    case.serve(f'exec {UNPACKED}/sbin/nginx -p "$PWD" -c nginx.conf -e stderr', port)
-
-
 def list_browser_rows(name: str, program: str) -> list[Row]:
     page = Row(f"page-{name}", Display(PAGE, "<script"), Page(),
                expect(restart=SURVIVES, kill=SURVIVES, frozen=SURVIVES, slow=SURVIVES,
@@ -74,16 +60,6 @@ def list_browser_rows(name: str, program: str) -> list[Row]:
         replace(page, name=f"stock-fetch-{name}", source=File("tests/examples/buy.html"), role=FetchingBuyer(buyers=1),
                 results=expect(lost=SURVIVES), topic="stock", edits={}, timeout=10),
     ]
-
-
-def behind_nginx(row: Row) -> Row:
-    """The same row through the recipe, with TLS and a password."""
-    recipe = {"site.conf": File("etc/examples/nginx-gateway.conf"), "certificate.sh": Session(PAGE, "openssl req"),
-              "user.sh": Session(PAGE, "openssl passwd"), "nginx.conf": NGINX_CONF}
-    edits = {"/etc/nginx/": "", "$(hostname)": "localhost", "passwd -6": "passwd -6 secret"}
-    return replace(row, name=f"nginx-{row.name}", files=row.files | recipe, edits=row.edits | edits, setup=start_nginx,
-                   build=f"{UNPACK}; sh certificate.sh; sh user.sh", needs=(*row.needs, "openssl"),
-                   command=f"export {{CURL_CA_BUNDLE,SSL_CERT_FILE}}=logbroker.crt; {row.command}")
 
 
 NGINX_URL = "https://ann:secret@localhost"

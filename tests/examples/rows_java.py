@@ -12,12 +12,13 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from socketserver import TCPServer
 
-from case import Case, Failure, require, run, wait_for
+from kit.case import Case, require
+from kit.checks import Failure, run, wait_for
+from kit.manual import File, Session
+from kit.roles import Fixed, Follower, Role, after_marks
+from kit.table import ENDS, SURVIVES, Expected, Row, expect
+from kit.verdict import Observed
 from losses import AddedPartition, OldPartitions
-from manual import File, Session
-from roles import Fixed, Follower, Role, after_marks
-from table import ENDS, SURVIVES, Expected, Row, expect
-from verdict import Observed
 
 URL = "http://localhost:9094/topics/events"
 OPTIONS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"]  # cheaper starts

@@ -1,7 +1,7 @@
 """Programs with the mistakes that the table exists to find. Each must be caught in the mishap that shows it."""
 
-from roles import Counter, Follower, OneShot, Writer
-from table import Row, caught, expect
+from kit.roles import Counter, Follower, OneShot, Writer
+from kit.table import Row, caught, expect
 
 BUY_UNTIL_SUCCESS = """
 until last=$(logbroker tail -n 1 -o jsonl events/0) &&

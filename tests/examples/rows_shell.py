@@ -4,10 +4,11 @@ import os
 import threading
 from pathlib import Path
 
-from case import Case, run
-from manual import Display, File, Session
-from roles import Counter, Fixed, Follower, OneShot, Writer, after_marks, make_record
-from table import ENDS, REPEATS, SHORT_LINGER, SURVIVES, Expected, Row, expect
+from kit.case import Case
+from kit.checks import run
+from kit.manual import Display, File, Session
+from kit.roles import Counter, Fixed, Follower, OneShot, Writer, after_marks, make_record
+from kit.table import ENDS, REPEATS, SHORT_LINGER, SURVIVES, Expected, Row, expect
 
 TOOL, OPERATIONS, CONSUMERS, JOURNAL = "logbroker.1", "logbroker-operations.7", "logbroker-consumers.7", "logbroker-journal.8"
 JOURNAL_REMOTE = "/lib/systemd/systemd-journal-remote"

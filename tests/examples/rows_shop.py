@@ -4,7 +4,6 @@ import json
 import os
 import re
 import signal
-import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -13,16 +12,15 @@ from datetime import timedelta
 from pathlib import Path
 from subprocess import TimeoutExpired
 
-from case import Case, Failure, require, run
-from manual import TOP, Commands, Display
-from mishaps import end_broker, start_again
-from roles import Role, is_append
+from kit.case import Case, require
+from kit.checks import Failure, run
+from kit.manual import Commands, Display
+from kit.mishaps import end_broker, start_again
+from kit.roles import Role, is_append
+from kit.slowdisk import Disk
+from kit.table import SURVIVES, Row, expect
+from kit.verdict import Observed
 from shop import HOME, WRAPPED, Order, Process, Shop
-from table import SURVIVES, Row, expect
-from verdict import Observed
-
-sys.path.append(str(TOP / "tests/cuts"))
-from machine import Disk  # noqa: E402
 
 PAGE = "logbroker-tutorial.7"
 SERVICES = ("site", "mailer", "totals")

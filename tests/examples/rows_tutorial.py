@@ -4,11 +4,12 @@ import json
 from base64 import b64decode
 from dataclasses import dataclass, field
 
-from case import Case, Failure, wait_for
-from manual import Commands, Display, File
-from roles import FOR_WRITERS, OUTAGES, Follower, OneShot, Reader, Writer, is_append
-from table import ENDS, REPEATS, SURVIVES, Row, expect
-from verdict import Observed
+from kit.case import Case
+from kit.checks import Failure, wait_for
+from kit.manual import Commands, Display, File
+from kit.roles import FOR_WRITERS, OUTAGES, Follower, OneShot, Reader, Writer, is_append
+from kit.table import ENDS, REPEATS, SURVIVES, Row, expect
+from kit.verdict import Observed
 
 PAGE = "logbroker-tutorial.7"
 GATEWAY = {"127.0.0.1:9194": "localhost:9094"}

@@ -12,13 +12,13 @@ waiting for ever fail, whatever the row expects. The rows are the lists ROWS in 
     Row("shipper", Session("logbroker-operations.7", "tail -n 0 -F"), Writer(into="app.log", endless=True),
         expect(restart=SURVIVES, kill=REPEATS, frozen=SURVIVES, slow=SURVIVES, lost=REPEATS, full=REPEATS))
 
-    manual.py    where the text comes from: Display, Session, Commands, File
-    table.py     the fields of a Row, and the results that it can expect
-    roles.py     the work that an example gets: Writer, Fixed, Counter, Follower, OneShot
-    mishaps.py   the columns
-    verdict.py   the result, from what the log holds and what the example printed
-    guard.py     which examples need a row
-    launcher.py  how a case gets its process and namespaces
+    kit/manual.py    where the text comes from: Display, Session, Commands, File
+    kit/table.py     the fields of a Row, and the results that it can expect
+    kit/roles.py     the work that an example gets: Writer, Fixed, Counter, Follower, OneShot
+    kit/mishaps.py   the columns
+    kit/verdict.py   the result, from what the log holds and what the example printed
+    kit/launcher.py  how a case gets its process and namespaces
+    guard.py         which examples need a row
 
 Each case has its own directory and its own network, mount and process namespaces. So an example uses the addresses that it
 prints, localhost:9092 and localhost:9094, any other port is free, and no process outlives the case. A relay on those two ports
@@ -26,31 +26,28 @@ holds the traffic in the middle of the example's work, and the mishap begins the
 """
 
 import argparse
-import atexit
 import importlib
-import os
 import re
 import shutil
-import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from fnmatch import fnmatch
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 from types import ModuleType
 
 sys.dont_write_bytecode = True
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 
-from case import Case, Failure  # noqa: E402
 from guard import check_rules, find_strays, find_times_without_date, find_unsafe_units, find_wasteful_followers  # noqa: E402
-from launcher import PROCESSORS, Launcher  # noqa: E402
-from manual import TOP  # noqa: E402
-from mishaps import MISHAPS  # noqa: E402
-from table import Row  # noqa: E402
-from verdict import judge  # noqa: E402
+from kit.case import Case  # noqa: E402
+from kit.checks import Failure  # noqa: E402
+from kit.launcher import PROCESSORS, Launcher  # noqa: E402
+from kit.mishaps import MISHAPS  # noqa: E402
+from kit.runner import can_run, choose, make_scratch, prepare, read_end, report, set_environment  # noqa: E402
+from kit.table import Row  # noqa: E402
+from kit.verdict import judge  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
 CASE_SECONDS = 600
@@ -91,25 +88,6 @@ def run_inside(row: Row, mishap: str) -> int:
     return 0
 
 
-def prepare(row: Row, directory: Path) -> str:
-    """Writes the row's files and builds them. Returns the error, if any."""
-    directory.mkdir()
-    try:
-        row.check()
-        for name, text in row.texts().items():
-            (directory / name).write_text(text)
-    except LookupError as error:
-        return str(error)
-    built = subprocess.run(["bash", "-ec", row.build], cwd=directory, stdin=subprocess.DEVNULL, capture_output=True, text=True)
-    return f"the build failed:\n{built.stdout}{built.stderr}" if built.returncode != 0 else ""
-
-
-def read_end(path: Path) -> str:
-    lines = path.read_text(errors="replace").splitlines() if path.exists() else []
-    lines = [line for line in lines if path.name != "broker.err" or " error " in line][-5:]
-    return "".join(f"\nFAIL {path.name}: {line[:200]}" for line in lines)
-
-
 def run_case(launcher: Launcher, row: Row, mishap: str, scratch: Path, prepared: Future[str]) -> tuple[bool, str]:
     """Returns whether the case passed, and its result or the reason."""
     if error := prepared.result():
@@ -128,55 +106,6 @@ def print_table(cells: dict[tuple[str, str], str]) -> None:
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     for line in lines:
         print("|", "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
-
-
-def choose[T](cases: dict[str, T], patterns: list[str]) -> list[T]:
-    """Returns the cases whose names match. Either side of a pattern's colon may be empty, but the mishap calm must be named."""
-    chosen: set[str] = set()
-    for pattern in patterns or [":"]:
-        left, _, right = pattern.partition(":")
-        found = {name for name in cases if fnmatch(name, f"{left or '*'}:{right or '*'}") and (right or not name.endswith(":calm"))}
-        if not found:
-            sys.exit(f"run.py: no case matches '{pattern}'; --list shows them")
-        chosen |= found
-    return [case for name, case in cases.items() if name in chosen]
-
-
-@cache
-def explain_lack(program: str) -> str:
-    """Returns nothing if the program is installed and new enough."""
-    if program in ("python3", "go", "node"):
-        return subprocess.run([TOP / "tests/kit/runtimes.sh", program], stdout=subprocess.PIPE, text=True).stdout.strip()
-    return "" if shutil.which(program) else f"no {program}"
-
-
-def can_run(name: str, obstacle: str, needs: Iterable[str]) -> bool:
-    """Reports the case as skipped if there is an obstacle, or if a program that it needs is missing or too old."""
-    if reason := obstacle or ", ".join(filter(None, map(explain_lack, needs))):
-        print(f"SKIPPED {name}: {reason}")
-    return not reason
-
-
-def set_environment() -> None:
-    build = Path(os.environ.get("LOGBROKER_BUILD", ".")).resolve()
-    if not (build / "loggateway").exists():
-        sys.exit(f"run.py: {build} has no loggateway; build it, or set LOGBROKER_BUILD")
-    os.environ.pop("LOGBROKER_ADDR", None)
-    os.environ.pop("LOGBROKER_CONTROL", None)
-    os.environ.update(TOP=str(TOP), LOGBROKER_BUILD=str(build), PATH=f"{build}:{os.environ['PATH']}:/usr/sbin:/sbin")
-
-
-def make_scratch(prefix: str, keep: bool) -> Path:
-    scratch = Path(tempfile.mkdtemp(prefix=prefix)).resolve()
-    atexit.register(lambda: print(f"the cases are in {scratch}") if keep else shutil.rmtree(scratch))
-    return scratch
-
-
-def report(suite: str, checks: int, failures: list[tuple[str, str]]) -> int:
-    for name, reason in failures:
-        print(f"tests/{suite}/run.py:1:F:{suite}:{name}:0: {reason}")
-    print(f"{100 * (checks - len(failures)) // checks}%: Checks: {checks}, Failures: {len(failures)}, Errors: 0")
-    return 1 if failures else 0
 
 
 def run_table(cases: list[tuple[Row, str]], keep: bool) -> list[tuple[str, str]]:
@@ -203,7 +132,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--keep", action="store_true", help="keep the directories of the cases")
     parser.add_argument("--list", action="store_true", help="print the expected results, and run nothing")
-    parser.add_argument("--variants", action="store_true", help="run the further mishaps of table.py instead")
+    parser.add_argument("--variants", action="store_true", help="run the further mishaps of kit/table.py instead")
     parser.add_argument("cases", nargs="*", metavar="ROW:MISHAP")
     options = parser.parse_args()
     families = [importlib.import_module(path.stem) for path in sorted(HERE.glob("rows_*.py"))]

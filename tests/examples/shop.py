@@ -18,8 +18,9 @@ from http.client import HTTPException
 from pathlib import Path
 from urllib.request import urlopen
 
-from case import HTTP_PORT, NATIVE_PORT, Case, Failure, require
-from manual import TOP
+from kit import TOP
+from kit.case import HTTP_PORT, NATIVE_PORT, Case, require
+from kit.checks import Failure
 
 Process = subprocess.Popen[bytes]
 HOME, CRON_HOME = "disk/home", "disk/cron"  # the second has the mailer that cron starts

@@ -9,7 +9,7 @@ top=${kit%/tests/*}
 . "$top/tests/kit/python.sh"
 use_venv confluent-kafka==2.16.2 || exit
 PATH=$build:$PATH
-export PYTHONPATH=$top/client/python:$top/tests/examples PYTHONDONTWRITEBYTECODE=1
+export PYTHONPATH=$top/client/python:$top/tests PYTHONDONTWRITEBYTECODE=1
 
 client() {
 	KAFKA_SERVERS=$kafka_servers python3 "$kit/client.py" "$@"
@@ -17,7 +17,8 @@ client() {
 
 # print_page Session|Display TEXT: the commands, or the whole display, with this text. It gets this check's addresses and position.
 print_page() {
-	python3 -c 'import manual, sys; print(getattr(manual, sys.argv[1])("logbroker-from-kafka.7", sys.argv[2]).text())' "$@" |
+	python3 -c 'import sys; from kit import manual
+print(getattr(manual, sys.argv[1])("logbroker-from-kafka.7", sys.argv[2]).text())' "$@" |
 	    sed "s/kafka1:9092/$kafka_servers/; s/localhost:9094/$gateway/; s/0:17,1:250/${position:-}/; s|/var/lib/|$PWD/|
 		s|/usr/share/doc/logbroker/|$top/client/|"
 }

@@ -54,8 +54,8 @@ print_commands() {
 
 # print_test TEXT: the example of logbroker-libraries(3) that contains the text.
 print_test() {
-	PYTHONPATH=$top/tests/examples "$system_python" -B -c \
-	    'import sys, manual; print(manual.Display("logbroker-libraries.3", sys.argv[1]).text(), end="")' "$1"
+	PYTHONPATH=$top/tests "$system_python" -B -c \
+	    'import sys; from kit import manual; print(manual.Display("logbroker-libraries.3", sys.argv[1]).text(), end="")' "$1"
 }
 
 # check_test COMMAND...: the manual's test passes. Its broker has run, and has removed its data.

@@ -1,7 +1,6 @@
 """One cell of the table: a broker behind a relay, and the processes of the example. It runs inside the case's namespaces."""
 
 import configparser
-import fcntl
 import json
 import os
 import re
@@ -10,45 +9,21 @@ import signal
 import socket
 import struct
 import subprocess
-import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from relay import Relay
-from table import VARIANTS, Row
+from kit import TOP
+from kit.broker import SUPERVISOR, BrokerProcess, await_lock, list_processes
+from kit.checks import Failure, run, wait_for, wait_or_fail
+from kit.relay import Relay
+from kit.table import VARIANTS, Row
 
-KIT = Path(__file__).resolve().parents[1] / "kit"
 NATIVE_PORT, HTTP_PORT = 19092, 19094  # the broker's own ports, which bypass the relay
 PATIENCE_SECONDS = 300  # for the steps that set a mishap up; on a slow disk, the first start of a browser takes minutes
-
-
-class Failure(Exception):
-    """The case has failed; the text says why."""
-
-
-def wait_for(condition: Callable[[], object], seconds: float) -> bool:
-    deadline = time.monotonic() + seconds
-    pause = 0.02
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(pause)
-        pause = min(pause * 1.5, 0.5)
-    return True
-
-
-def require(condition: Callable[[], object], what: str) -> None:
-    if not wait_for(condition, PATIENCE_SECONDS):
-        raise Failure(f"waited {PATIENCE_SECONDS} s for {what}")
-
-
-def run(*command: str, stdin: bytes = b"") -> bytes:
-    done = subprocess.run(command, input=stdin, capture_output=True)
-    if done.returncode != 0:
-        raise Failure(f"{' '.join(command)}: status {done.returncode}: {done.stderr.decode(errors='replace')}")
-    return done.stdout
+require = partial(wait_or_fail, seconds=PATIENCE_SECONDS)
 
 
 def is_listening(port: int) -> bool:
@@ -56,21 +31,10 @@ def is_listening(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-def list_processes(sessions: Iterable[int]) -> dict[int, list[str]]:
-    """The fields of /proc/PID/stat after the name, for each process of these sessions."""
-    found, wanted = {}, set(map(str, sessions))
-    for path in Path("/proc").glob("[0-9]*/stat"):
-        with suppress(OSError, IndexError):
-            fields = path.read_text().rpartition(")")[2].split()
-            if fields[3] in wanted:
-                found[int(path.parent.name)] = fields
-    return found
-
-
 class Broker:
     """The broker of a case. Its methods bypass the relay."""
 
-    command = ["logsupervisor", "-f", "broker.ini"]
+    command = SUPERVISOR
 
     def __init__(self, row: Row, disk_size: str) -> None:
         Path("disk").mkdir()
@@ -88,12 +52,8 @@ class Broker:
             ini.write(file)
 
     def start(self) -> None:
-        with open("broker.err", "ab") as log:
-            starts = self.log().count("\ngateway: ")
-            self.process = subprocess.Popen(self.command, stderr=log, start_new_session=True)
-        require(lambda: self.log().count("\ngateway: ") > starts or self.has_ended(), "the broker's start")
-        if self.has_ended():
-            raise Failure("the broker did not start")
+        self.process = BrokerProcess(command=self.command, start_new_session=True)
+        require(lambda: self.process.find_line("^gateway: "), "the broker's start")
 
     def log(self) -> str:
         return Path("broker.err").read_text(errors="replace")
@@ -115,8 +75,7 @@ class Broker:
     def await_end(self) -> None:
         require(self.has_ended, "the broker's end")
         require(lambda: all(fields[0] == "Z" for fields in list_processes([self.process.pid]).values()), "the workers' end")
-        with open(self.data / "lock") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        await_lock(self.data)
 
     def tool(self, *arguments: str, stdin: bytes = b"") -> bytes:
         return run("logbroker", "-b", f"127.0.0.1:{NATIVE_PORT}", *arguments, stdin=stdin)
@@ -160,7 +119,7 @@ class Broker:
     def make_gaps(self) -> list[list[Any]]:
         """Gives the stopped broker the two partitions of tests/kit/gaps.sh. Returns partition, offset and text of each survivor."""
         script = 'set -e; . "$0/shell.sh"; . "$0/gaps.sh"; mkdir gaps; cd gaps; make_gaps >&2; print_survivors 0 1'
-        survivors = run("bash", "-c", script, str(KIT)).decode().split()
+        survivors = run("bash", "-c", script, TOP / "tests/kit").decode().split()
         shutil.rmtree(self.data)
         for partition in 0, 1:
             shutil.copytree(f"gaps/data/t-{partition}", self.data / f"events-{partition}")

@@ -27,13 +27,22 @@ import sys
 import tempfile
 import threading
 import time
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from case import Failure
+from kit.checks import Failure, wait_or_fail
 
 PATIENCE = 90  # seconds for anything that must happen; also the timeout of calls that must succeed
 SLACK = 3  # seconds by which a busy machine may miss a promised time
+WITH_PRODUCER = ("python", "go", "node")
+CRASH = r"DATA RACE|Traceback \(most|never retrieved|never awaited|\w+Warning: |^panic: "
+until = partial(wait_or_fail, seconds=PATIENCE)
+
+
+def make_records(count: int, size: int = 0, first: int = 0) -> list[str]:
+    """Records that sort in their order."""
+    return [f"r{number:06}".ljust(size, "x") for number in range(first, first + count)]
 
 
 class Raised(Failure):

@@ -19,7 +19,8 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from case import Case, Failure, run
+from kit.case import Case
+from kit.checks import Failure, run
 
 PROCESSORS = len(os.sched_getaffinity(0))
 LIBC = ctypes.CDLL(None, use_errno=True)

@@ -2,9 +2,9 @@
 
 import re
 from dataclasses import dataclass
-from pathlib import Path
 
-TOP = Path(__file__).resolve().parents[2]
+from kit import TOP
+
 PAGES = sorted(TOP.glob("man/[!.]*.[1-9]"))
 READMES = ["README.md", *(f"client/{language}/README.md" for language in ("python", "go", "node"))]
 ESCAPES = {r"\e": "\\", r"\&": "", r"\-": "-", r"\(aq": "'", r"\(dq": '"', r"\(ha": "^", r"\(ti": "~", r"\(ga": "`"}

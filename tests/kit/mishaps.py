@@ -5,9 +5,10 @@ import socket
 import time
 from collections.abc import Callable
 
-from case import Case, Failure, require, wait_for
-from relay import Connection
-from roles import Reader, Role
+from kit.case import Case, require
+from kit.checks import Failure, wait_for
+from kit.relay import Connection
+from kit.roles import Reader, Role
 
 RESTART_SECONDS = 2
 FULL_SECONDS = 4

@@ -1,4 +1,4 @@
-"""Disks that lose unflushed data, for the writer's state and its destination in campaign.py, and for the output of readers.
+"""Disks that lose unflushed data, for the writer's state and its destination in the backup campaign, and for the output of readers.
 
 Each has `path`, the directory that it holds. No process may use that directory during `cut`.
 """

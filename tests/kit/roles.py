@@ -10,9 +10,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import IO
 
-from case import Case, Failure, require, wait_for
-from relay import Trigger
-from verdict import Observed, count_doubles, is_ordered
+from kit.case import Case, require
+from kit.checks import Failure, wait_for
+from kit.relay import Trigger
+from kit.verdict import Observed, count_doubles, is_ordered
 
 FOR_ALL = ("calm", "restart", "kill", "frozen", "slow")
 FOR_WRITERS = ("lost", "full")

@@ -5,11 +5,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from manual import Source, read_page
+from kit.manual import Source, read_page
 
 if TYPE_CHECKING:
-    from case import Case
-    from roles import Role
+    from kit.case import Case
+    from kit.roles import Role
 
 
 # Further mishaps, each with the column that it resembles. The work is that of the column, and the example may also end.

@@ -3,8 +3,8 @@
 import re
 from dataclasses import dataclass
 
-from case import Failure
-from table import Expected
+from kit.checks import Failure
+from kit.table import Expected
 
 
 @dataclass

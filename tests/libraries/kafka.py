@@ -14,9 +14,10 @@ from contextlib import contextmanager
 from fnmatch import fnmatch
 from pathlib import Path
 
-from case import NATIVE_PORT, Broker, Failure, require
+from kit.case import NATIVE_PORT, Broker, require
+from kit.checks import Failure
+from kit.table import Row
 from scene import Scene
-from table import Row
 
 SERVERS = {"kafka-": [], "shared-": ["--shared"]}  # how the name of a case begins, and the options of serve
 LIST = Path(__file__).with_suffix(".list")

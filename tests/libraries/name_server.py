@@ -5,7 +5,7 @@ import struct
 import threading
 from pathlib import Path
 
-from case import run
+from kit.checks import run
 
 HOST = "broker.test"
 SETTINGS = {"resolv.conf": "nameserver 127.0.0.1\nsearch .\noptions timeout:30 attempts:1\n", "nsswitch.conf": "hosts: files dns\n"}

@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from typing import BinaryIO
 from urllib.parse import parse_qsl, urlsplit
 
-from case import HTTP_PORT
+from kit.case import HTTP_PORT
 
 NOT_STORED = {"Logbroker-Stored": "no"}
 FROM_GATEWAY = {"Logbroker-Version": "1.13.0"}

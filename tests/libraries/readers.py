@@ -7,10 +7,11 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from case import NATIVE_PORT, Failure
-from drivers import PATIENCE, Handle
-from rules_until import follow_to_end, join
-from scene import Scene, check, same, until
+from kit.case import NATIVE_PORT
+from kit.checks import Failure, check, same
+from kit.consumers import follow_to_end, join
+from kit.drivers import PATIENCE, Handle, until
+from scene import Scene
 
 ADDRESS = f"127.0.0.1:{NATIVE_PORT}"
 TOOL = "logbroker", "-b", ADDRESS

@@ -3,9 +3,10 @@
 import socket
 import threading
 
-from drivers import PATIENCE
+from kit.checks import check, same
+from kit.drivers import PATIENCE, make_records, until
 from proxy import NOT_STORED, Request, answer, forward, forward_after, hang, hang_up, store_and
-from scene import BOTH, Scene, check, make_records, rule, same, until
+from scene import BOTH, Scene, rule
 
 CANCELLING = ("asyncio", "go", "node")
 CONNECTIONS = 32

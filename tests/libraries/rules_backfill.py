@@ -7,14 +7,13 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from case import Failure, run
-from drivers import Handle, Raised
-from jobs import DIRECTORY, Job, catch_up
+from kit.checks import Failure, check, run, same
+from kit.consumers import DIRECTORY, Job, catch_up, follow_to_end, join
+from kit.drivers import Handle, Raised
 from proxy import Request
 from readers import TOOL, open_topics
 from rules_files import AS_SERVICE, GROUP, USER, read_owner
-from rules_until import follow_to_end, join
-from scene import Scene, check, rule, same
+from scene import Scene, rule
 
 # All records are later than these days, so each period until "now" has them all.
 SUNDAY, MONDAY, TUESDAY, WEDNESDAY = (f"2020-01-0{day}T00:00:00Z" for day in (5, 6, 7, 8))

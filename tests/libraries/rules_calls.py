@@ -7,10 +7,11 @@ import threading
 import time
 from pathlib import Path
 
-from case import HTTP_PORT, wait_for
-from drivers import PATIENCE
+from kit.case import HTTP_PORT
+from kit.checks import check, same, wait_for
+from kit.drivers import PATIENCE, WITH_PRODUCER, make_records, until
 from proxy import NOT_STORED, answer, drip, hang
-from scene import BOTH, NGINX, WITH_PRODUCER, Scene, check, make_records, rule, same, until
+from scene import BOTH, NGINX, Scene, rule
 
 ALL_BYTES = "".join(map(chr, range(256)))
 ODD_KEYS = ["", "a b+c&d=e%41#?/", "\xc3\xa9", "\xff\n\r\t", "\0", "k" * 1024, *(f"key{number}" for number in range(6))]

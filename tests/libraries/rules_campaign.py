@@ -10,10 +10,13 @@ import signal
 import time
 from functools import partial
 
-from drivers import Handle
-from jobs import Job, catch_up, list_handled, list_skips, read_ledger
-from mishaps import end_broker, start_again
-from scene import SCALE, Scene, check, rule, same, until
+from jobs import list_skips
+from kit import SCALE
+from kit.checks import check, same
+from kit.consumers import Job, catch_up, list_handled, read_ledger
+from kit.drivers import Handle, until
+from kit.mishaps import end_broker, start_again
+from scene import Scene, rule
 
 FIRST_PARTITIONS, MOST_PARTITIONS, MOST_PROCESSES = 3, 12, 4
 

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from case import run
-from drivers import SLACK, Handle
+from kit.checks import check, run, same
+from kit.drivers import SLACK, WITH_PRODUCER, Handle, until
 from name_server import HOST, NameServer
 from proxy import Proxy, hang_up
-from scene import NGINX, WITH_PRODUCER, Scene, check, rule, same, until
+from scene import NGINX, Scene, rule
 
 PORT = 8001
 ORIGIN = f"http://{HOST}:{PORT}"

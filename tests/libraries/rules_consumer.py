@@ -4,21 +4,12 @@ import threading
 import time
 from collections.abc import Callable
 
-from drivers import SLACK, Handle
-from jobs import (
-    DIRECTORY,
-    RELEASE,
-    Job,
-    catch_up,
-    check_handled_once,
-    describe_closed,
-    list_handled,
-    list_skips,
-    read_ledger,
-    read_save,
-)
+from jobs import check_handled_once, describe_closed, list_skips
+from kit.checks import check, same
+from kit.consumers import DIRECTORY, RELEASE, Job, catch_up, list_handled, read_ledger, read_save
+from kit.drivers import SLACK, Handle, make_records, until
 from proxy import Proxy, Request, answer, forward, forward_after, hang, hang_up
-from scene import BOTH, Scene, check, make_records, rule, same, until
+from scene import BOTH, Scene, rule
 
 HELD = f"events: another consumer of {DIRECTORY} holds these partitions: "
 

@@ -10,28 +10,13 @@ import threading
 import time
 from pathlib import Path
 
-from case import run
-from drivers import Handle
-from jobs import (
-    DIRECTORY,
-    LEDGER,
-    RELEASE,
-    SAVE_BYTES,
-    Job,
-    apply_advice,
-    catch_up,
-    check_handled_once,
-    describe_closed,
-    describe_rewind,
-    describe_step,
-    list_handled,
-    list_skips,
-    read_files,
-    read_save,
-)
+from jobs import apply_advice, check_handled_once, describe_closed, describe_rewind, describe_step, list_skips, read_files
+from kit.checks import check, run, same
+from kit.consumers import DIRECTORY, LEDGER, RELEASE, SAVE_BYTES, Job, catch_up, list_handled, read_save
+from kit.drivers import Handle, make_records, until
 from proxy import FROM_GATEWAY, Request, answer, forward, forward_after
 from rules_files import AS_SERVICE, GROUP, USER, read_owner
-from scene import LANGUAGES, Scene, check, full_disk, let_records_age, make_records, mount_small_disk, rule, same, until
+from scene import LANGUAGES, Scene, full_disk, let_records_age, mount_small_disk, rule
 
 DISK, FILE, TOPIC = DIRECTORY.parent, DIRECTORY / "0", DIRECTORY / "topic"
 CHANGED = f"{FILE} was changed while this consumer held it; the next start continues from its new content"

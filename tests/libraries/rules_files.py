@@ -4,8 +4,9 @@ import os
 import stat
 from pathlib import Path
 
-from drivers import PATIENCE, Handle
-from scene import Scene, check, full_disk, make_records, mount_small_disk, rule, same
+from kit.checks import check, same
+from kit.drivers import PATIENCE, Handle, make_records
+from scene import Scene, full_disk, mount_small_disk, rule
 
 FILE = Path("state/position")
 USER, GROUP = 1234, 2345

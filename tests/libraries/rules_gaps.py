@@ -3,11 +3,12 @@
 import re
 from pathlib import Path
 
-from drivers import PATIENCE
-from jobs import Job, catch_up, list_skips, read_ledger
+from jobs import list_skips
+from kit.checks import check, same
+from kit.consumers import Job, catch_up, follow_to_end, join, read_ledger
+from kit.drivers import PATIENCE, until
 from readers import Records
-from rules_until import follow_to_end, join
-from scene import Scene, check, rule, same, until
+from scene import Scene, rule
 
 REPAIRED = {"partitions": 2, "ini": "[log]\nskippable_gaps = yes"}
 GAPS = [(0, 7, 7), (0, 40, 59), (0, 100, 104), (1, 3, 3)]  # partition, first and last offset

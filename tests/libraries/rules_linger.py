@@ -6,11 +6,12 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from drivers import PATIENCE, SLACK, Call, Handle
+from kit.checks import check, same
+from kit.consumers import follow_to_end, join
+from kit.drivers import PATIENCE, SLACK, Call, Handle, make_records, until
 from proxy import FROM_GATEWAY, RECORD_HEAD, Request, format_answer
-from rules_until import follow_to_end, join
 from rules_warnings import list_lines, open_topic
-from scene import Scene, check, make_records, mount_small_disk, rule, same, until
+from scene import Scene, mount_small_disk, rule
 
 LONG = 10 * PATIENCE  # a row fails if it has to wait for this linger
 FILE = Path("position").absolute()

@@ -2,12 +2,12 @@
 
 import time
 
-from case import run
-from drivers import PATIENCE
-from jobs import Job, catch_up, list_handled
+from kit.checks import check, run, same
+from kit.consumers import Job, catch_up, list_handled
+from kit.drivers import PATIENCE, make_records, until
 from proxy import NOT_STORED, RECORD_HEAD, Request, answer, format_answer, forward, hang_up, store_and
 from rules_reading import collect, list_texts
-from scene import BOTH, Scene, check, make_records, rule, same, until
+from scene import BOTH, Scene, rule
 
 
 @rule(30, ways=BOTH)

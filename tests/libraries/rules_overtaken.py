@@ -2,11 +2,11 @@
 
 import re
 
-from case import run
-from jobs import DIRECTORY, Job, catch_up
+from kit.checks import run, same
+from kit.consumers import DIRECTORY, Job, catch_up, follow_to_end
+from kit.drivers import make_records
 from rules_retention import ENDS, FILE, expect_refusal
-from rules_until import follow_to_end
-from scene import BOTH, Scene, make_records, rule, same
+from scene import BOTH, Scene, rule
 
 CONTROL = "/run/logbroker/control.sock"  # The case has its own /run.
 

@@ -2,12 +2,14 @@
 
 import re
 
-from drivers import Handle
-from jobs import DIRECTORY, Job, catch_up, describe_step, list_handled, read_save
+from jobs import describe_step
+from kit.checks import check, same
+from kit.consumers import DIRECTORY, Job, catch_up, list_handled, read_save
+from kit.drivers import Handle
 from proxy import NOT_STORED, Request, Step, answer, forward, hang_up, store_and
 from rules_append import describe_slices
 from rules_warnings import AGAIN, OUTAGE, RETRYING, expect_warnings, list_lines, open_topic
-from scene import Scene, check, rule, same
+from scene import Scene, rule
 
 INI = "[topics]\ncopies = 1"
 COME_AGAIN = "NAME: these records will come again at the next start: "

@@ -5,9 +5,10 @@ import signal
 import threading
 import time
 
-from drivers import PATIENCE, SLACK, Handle
+from kit.checks import check, same
+from kit.drivers import PATIENCE, SLACK, WITH_PRODUCER, Handle, make_records, until
 from proxy import NOT_STORED, Request, Step, answer, forward, forward_after, hang_up, store_and
-from scene import BOTH, WITH_PRODUCER, Scene, check, make_records, rule, same, until
+from scene import BOTH, Scene, rule
 
 DELIVERING_AT_EXIT = ("python", "node")
 

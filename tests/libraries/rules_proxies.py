@@ -1,13 +1,14 @@
 """Rule 27, for proxies."""
 
 import json
-from pathlib import Path
 
-from drivers import PATIENCE
+from kit import TOP
+from kit.checks import same
+from kit.drivers import PATIENCE, WITH_PRODUCER
 from proxy import FROM_GATEWAY, NOT_STORED, answer, forward, store_and
-from scene import WITH_PRODUCER, Scene, rule, same
+from scene import Scene, rule
 
-PACKAGE = Path(__file__).resolve().parents[2] / "client/node/package.json"
+PACKAGE = TOP / "client/node/package.json"
 
 
 @rule(27)

@@ -5,9 +5,10 @@ import time
 from pathlib import Path
 from typing import Any
 
-from drivers import PATIENCE, SLACK, Call, Handle
+from kit.checks import check, same
+from kit.drivers import PATIENCE, SLACK, Call, Handle, make_records, until
 from proxy import FROM_GATEWAY, RECORD_HEAD, Request, answer, forward, hang, hang_up
-from scene import BOTH, Scene, check, let_records_age, make_records, rule, same, until
+from scene import BOTH, Scene, let_records_age, rule
 
 FILE = Path("position")
 

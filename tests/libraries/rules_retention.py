@@ -5,12 +5,12 @@ import shlex
 import threading
 from pathlib import Path
 
-from case import run
-from drivers import Call
-from jobs import DIRECTORY, Job, catch_up, list_handled, list_skips
+from jobs import list_skips
+from kit.checks import check, run, same
+from kit.consumers import DIRECTORY, Job, catch_up, follow_to_end, join, list_handled
+from kit.drivers import Call, make_records, until
 from proxy import forward, forward_after
-from rules_until import follow_to_end, join
-from scene import BOTH, Scene, check, make_records, rule, same, until
+from scene import BOTH, Scene, rule
 
 FILE = Path("position").resolve()
 OPTION = {"go": "WithOnGap(GapEarliest)", "node": 'onGap: "earliest"'}

@@ -8,10 +8,10 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from case import run
-from drivers import PATIENCE
+from kit.checks import check, run, same
+from kit.drivers import PATIENCE, make_records, until
 from readers import ADDRESS, Consumer, Follower, OpaqueFollower, Reader, Records, Tool, make_readers, open_topics
-from scene import Scene, check, make_records, rule, same, until
+from scene import Scene, rule
 
 ALL_LANGUAGES = {"all_drivers": True, "languages": ("python",), "needs": ("go", "node"), "seconds": 30}
 ALL_KINDS = Consumer, Follower, OpaqueFollower, Tool

@@ -2,13 +2,13 @@
 
 import time
 
-from drivers import SLACK
-from jobs import Job, list_handled
+from kit.checks import check, same
+from kit.consumers import Job, follow_to_end, list_handled
+from kit.drivers import SLACK, make_records, until
 from proxy import Request, answer, forward, hang
 from rules_linger import LONG
-from rules_until import follow_to_end
 from rules_warnings import list_lines, open_topic
-from scene import Scene, check, make_records, rule, same, until
+from scene import Scene, rule
 
 MINUTE = 60
 IDLE_SECONDS = 30  # a library uses no connection that has been idle for longer

@@ -8,13 +8,13 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 
-from drivers import PATIENCE, Handle
-from jobs import LEDGER, catch_up, list_handled
+from kit.checks import check, same
+from kit.consumers import LEDGER, catch_up, follow_to_end, join, list_handled
+from kit.drivers import PATIENCE, Handle, until
 from proxy import Request, forward
 from rules_reading import collect
-from rules_until import follow_to_end, join
 from rules_warnings import OUTAGE
-from scene import Scene, check, let_records_age, rule, same, until
+from scene import Scene, let_records_age, rule
 
 UNCLEAR_TIMES = ("Fri 2027-01-08 09:00 CST", "2027-01-08 09:00:00.5 CET", "2027-01-08 EST", "09:00 CEST", "today CST",
                  "Fri Jan  8 09:00:00 CST 2027", "Fri 08 Jan 2027 09:00:00 AM CST", "Fri, 08 Jan 2027 09:00:00",

@@ -3,28 +3,13 @@
 import json
 import time
 from pathlib import Path
-from typing import Any
 
-from case import run
-from drivers import Handle
-from jobs import catch_up, list_skips
+from jobs import list_skips
+from kit.checks import check, run, same
+from kit.consumers import Batch, catch_up, follow_to_end, join, take_rest
+from kit.drivers import Handle, make_records, until
 from proxy import FROM_GATEWAY, Proxy, Request, Step, answer, format_answer, forward, hang
-from scene import BOTH, Scene, check, let_records_age, make_records, rule, same, until
-
-Batch = dict[str, Any]
-
-
-def take_rest(follower: Handle) -> list[Batch]:
-    return list(iter(lambda: follower.do("next"), None))
-
-
-def follow_to_end(topic: Handle, **options: object) -> list[Batch]:
-    return take_rest(topic.follow(**{"until": "now"} | options))
-
-
-def join(batches: list[Batch]) -> list[list[Any]]:
-    """Returns the records by partition, each in the order of delivery."""
-    return sorted((record for batch in batches for record in batch["records"]), key=lambda record: record[0])
+from scene import BOTH, Scene, let_records_age, rule
 
 
 def open_with_pages(scene: Scene, step: Step) -> Handle:

@@ -2,9 +2,11 @@
 
 import threading
 
+from kit.checks import same
+from kit.drivers import WITH_PRODUCER, make_records, until
 from proxy import forward_after
 from rules_append import CONNECTIONS
-from scene import WITH_PRODUCER, Scene, make_records, rule, same, until
+from scene import Scene, rule
 
 ARRIVAL_SECONDS = 0.5  # a driver cannot report that a call has begun to wait
 

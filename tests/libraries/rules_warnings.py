@@ -4,10 +4,12 @@ import re
 import time
 from pathlib import Path
 
-from drivers import PATIENCE, Handle
-from jobs import DIRECTORY, Job, apply_advice, catch_up, describe_closed, describe_step
+from jobs import apply_advice, describe_closed, describe_step
+from kit.checks import check, same
+from kit.consumers import DIRECTORY, Job, catch_up
+from kit.drivers import PATIENCE, WITH_PRODUCER, Handle, make_records, until
 from proxy import NOT_STORED, Request, answer, forward, hang
-from scene import WITH_PRODUCER, Scene, check, let_records_age, make_records, rule, same, until
+from scene import Scene, let_records_age, rule
 
 OUTAGE = answer(503, NOT_STORED)
 RETRYING, AGAIN = "NAME: 503 the proxy's reason; retrying", "NAME: the gateway answers again"

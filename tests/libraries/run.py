@@ -7,7 +7,7 @@
 LANGUAGE is python, asyncio, go or node. CASE may be a pattern:
 
     07-*            the rows for rule 7 of README; rule 0 is the interface itself
-    follow-kill     append, append_many, producer, read or follow in a mishap of tests/examples/mishaps.py
+    follow-kill     append, append_many, producer, read or follow in a mishap of kit/mishaps.py
     nginx-*         the same rows through the recipe of loggateway(8), with TLS, a password and a path prefix
     kafka-*         with --kafka: each row in one language, against logbroker-kafka serve --gateway on a mock cluster
     shared-*        with --kafka --variants: the same with --shared; kafka-nginx-* also needs both options
@@ -20,11 +20,11 @@ The drivers use this Python, and go and node from PATH. --keep keeps the directo
     scene.py        the fields of a row, and the broker, relay and nginx that it gets
     kafka.py        serve and its cluster, in place of that broker
     kafka.list      the rows that cannot apply to serve
-    drivers.py      how a row calls a library
-    jobs.py         how a row runs a consumer
     readers.py      how a row runs each kind of reader, and logbroker seek
     proxy.py        a proxy that gives scripted answers
     name_server.py  a name server that a row controls
+
+kit/drivers.py shows how a row calls a library, and kit/consumers.py how it runs a consumer.
 
 As in tests/examples, each case has its own network, mount and process namespaces.
 """
@@ -46,16 +46,16 @@ from typing import NamedTuple
 
 HERE = Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(HERE.parent / "examples"))
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 
 import kafka  # noqa: E402
-import run as examples  # noqa: E402
-from case import Failure, run  # noqa: E402
-from launcher import PROCESSORS, Launcher  # noqa: E402
-from roles import Role  # noqa: E402
-from rows_gateway import behind_nginx  # noqa: E402
-from scene import DRIVERS, NGINX, PASSWORD, PREFIX, SCALE, TABLE, Entry, Scene  # noqa: E402
-from table import VARIANTS, Row  # noqa: E402
+from kit import SCALE, runner  # noqa: E402
+from kit.checks import Failure, run  # noqa: E402
+from kit.launcher import PROCESSORS, Launcher  # noqa: E402
+from kit.nginx import behind_nginx  # noqa: E402
+from kit.roles import Role  # noqa: E402
+from kit.table import VARIANTS, Row  # noqa: E402
+from scene import DRIVERS, NGINX, PASSWORD, PREFIX, TABLE, Entry, Scene  # noqa: E402
 
 PROGRAMS = {"python": "python3", "asyncio": "python3", "go": "go", "node": "node"}
 OWN = Entry("own", lambda _: None, languages=("python", "go", "node"), seconds=20)
@@ -93,7 +93,7 @@ def choose_cells(options: argparse.Namespace) -> list[Cell]:
     cells = [cell for cell in list_cells() if cell.is_variant() == options.variants and (options.kafka or not cell.server)]
     if options.sample:
         cells = [cell for cell in cells if cell.entry.sample and cell.way not in NGINX]
-    return examples.choose({str(cell): cell for cell in cells}, options.cases)
+    return runner.choose({str(cell): cell for cell in cells}, options.cases)
 
 
 def run_inside(cell: Cell, scratch: Path) -> int:
@@ -115,7 +115,7 @@ def prepare_nginx(directory: Path) -> None:
     """Follows the recipe. Only the paths of files, the host's name and the prefix differ from the printed text."""
     row = behind_nginx(Row("recipe", "", Role(), {}))
     edits = {"passwd -6": f"passwd -6 {PASSWORD}", "location / ": f"location {PREFIX}/ ", ":9094;": ":9094/;"}
-    if error := examples.prepare(replace(row, edits=row.edits | edits), directory):
+    if error := runner.prepare(replace(row, edits=row.edits | edits), directory):
         sys.exit(f"run.py: error: nginx: {error}")
 
 
@@ -140,12 +140,12 @@ def run_cell(launcher: Launcher, cell: Cell, scratch: Path) -> str:
     reason = "" if passed else "\nFAIL ".join(text.splitlines()[-30:])
     if cell.server and kafka.is_excluded(cell.server, cell.entry.name):
         reason = "" if reason else "it passes; remove it from tests/libraries/kafka.list"
-    return reason and reason + "".join(examples.read_end(directory / name) for name in ("stderr", "broker.err"))
+    return reason and reason + "".join(runner.read_end(directory / name) for name in ("stderr", "broker.err"))
 
 
 def can_run(cell: Cell, obstacle: str) -> bool:
     needs = PROGRAMS[cell.language], *cell.entry.needs, *["openssl"] * (cell.way in NGINX)
-    return examples.can_run(str(cell), "needs root" if cell.entry.needs_root and os.geteuid() != 0 else obstacle, needs)
+    return runner.can_run(str(cell), "needs root" if cell.entry.needs_root and os.geteuid() != 0 else obstacle, needs)
 
 
 def run_table(cells: list[Cell], scratch: Path, with_race: bool) -> list[tuple[str, str]]:
@@ -179,13 +179,13 @@ def main() -> int:
     parser.add_argument("cases", nargs="*", metavar="LANGUAGE:CASE")
     options = parser.parse_args()
     if not options.list:
-        examples.set_environment()
-    os.chdir(examples.make_scratch("libraries.", options.keep))
+        runner.set_environment()
+    os.chdir(runner.make_scratch("libraries.", options.keep))
     cells = choose_cells(options)
     if options.list:
         print(*cells, sep="\n")
         return 0
-    return examples.report("libraries", len(cells), run_table(cells, Path.cwd(), with_race=not options.sample))
+    return runner.report("libraries", len(cells), run_table(cells, Path.cwd(), with_race=not options.sample))
 
 
 if __name__ == "__main__":

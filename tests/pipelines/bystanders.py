@@ -2,7 +2,8 @@
 
 import time
 
-from scene import check, same, until
+from kit.checks import check, same
+from kit.drivers import until
 from stage import Stage
 
 APPEND_SECONDS = 5  # the default timeout

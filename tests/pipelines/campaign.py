@@ -5,10 +5,10 @@ import time
 from functools import partial
 from pathlib import Path
 
-from case import wait_for
-from mishaps import end_broker, start_again
+from kit import SCALE
+from kit.checks import check, wait_for
+from kit.mishaps import end_broker, start_again
 from outages import OUTAGES, outage
-from scene import SCALE, check
 from stage import Stage
 
 OUTAGE_SECONDS = 10, 13

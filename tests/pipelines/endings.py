@@ -3,10 +3,9 @@
 import re
 import time
 
-from case import wait_for
-from drivers import SLACK
+from kit.checks import check, same, wait_for
+from kit.drivers import SLACK
 from outages import OUTAGES, outage
-from scene import check, same
 from stage import PRODUCING, SHARES, Process, Stage
 
 STOP_SECONDS, UNTIL_SECONDS = 5, 30

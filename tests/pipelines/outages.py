@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 
-from mishaps import start_again
+from kit.mishaps import start_again
 from stage import Stage
 
 RESENDS = 3  # of an append whose outcome is unknown

@@ -46,15 +46,14 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "examples"), str(HERE.parent / "libraries")]
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 
 import bystanders  # noqa: E402
 import campaign  # noqa: E402
 import endings  # noqa: E402
-import run as examples  # noqa: E402
-from launcher import PROCESSORS, Launcher  # noqa: E402
+from kit import SCALE, TOP, runner  # noqa: E402
+from kit.launcher import PROCESSORS, Launcher  # noqa: E402
 from outages import OUTAGES  # noqa: E402
-from scene import SCALE  # noqa: E402
 from stage import Stage  # noqa: E402
 
 WAYS = "send", "append_many", "append", "run"
@@ -87,7 +86,7 @@ def run_case(launcher: Launcher, scratch: Path, name: str) -> str:
     directory = scratch / name.replace(":", ".")
     directory.mkdir()
     passed, text = launcher.run(name, directory)
-    return "" if passed else text + "".join(examples.read_end(directory / log) for log in ("stderr", "broker.err"))
+    return "" if passed else text + "".join(runner.read_end(directory / log) for log in ("stderr", "broker.err"))
 
 
 def main() -> int:
@@ -95,19 +94,19 @@ def main() -> int:
     parser.add_argument("--keep", action="store_true", help="keep the directories of the cases")
     parser.add_argument("cases", nargs="*", metavar="LANGUAGE:CASE")
     options = parser.parse_args()
-    examples.set_environment()
+    runner.set_environment()
     seed = os.environ.get("LOGBROKER_TEST_SEED") or random.randrange(2**31)
     print(f"LOGBROKER_TEST_SEED={seed}")
-    scratch, build = examples.make_scratch("pipelines.", options.keep), os.environ["LOGBROKER_BUILD"]
+    scratch, build = runner.make_scratch("pipelines.", options.keep), os.environ["LOGBROKER_BUILD"]
     python, go = [sys.executable, "-S", "-X", f"pycache_prefix={scratch}/pycache"], f"{build}/tests/pipelines/go-pipeline"
     commands = {"python": [*python, f"{HERE}/pipeline.py"], "asyncio": [*python, f"{HERE}/pipeline_async.py"], "go": [go],
                 "node": ["node", f"{HERE}/pipeline.mjs"]}
-    os.environ.update(PYTHONPATH=str(HERE.parents[1] / "client/python"), PYTHONDONTWRITEBYTECODE="", GORACE="atexit_sleep_ms=0")
+    os.environ.update(PYTHONPATH=str(TOP / "client/python"), PYTHONDONTWRITEBYTECODE="", GORACE="atexit_sleep_ms=0")
     cases = {f"{language}:{name}": partial(run_inside, play, language, command, way, f"{seed} {language} {name}")
              for language, command in commands.items() for name, (way, play) in list_cases(language).items()}
-    chosen = examples.choose({name: name for name in cases}, options.cases)
+    chosen = runner.choose({name: name for name in cases}, options.cases)
     launcher = Launcher(cases, CASE_SECONDS)
-    names = [name for name in chosen if examples.can_run(name, launcher.obstacle, [NEEDS[name.partition(":")[0]]])]
+    names = [name for name in chosen if runner.can_run(name, launcher.obstacle, [NEEDS[name.partition(":")[0]]])]
     names.sort(key=lambda name: "campaign" not in name)  # the longest cases start first
     if any(name.startswith("go:") for name in names):
         on_disk = os.environ | {"TMPDIR": build}  # its files would fill a small /dev/shm
@@ -115,7 +114,7 @@ def main() -> int:
             sys.exit("run.py: error: the program for Go does not build")
     with ThreadPoolExecutor(CASES_PER_PROCESSOR * PROCESSORS) as runners:
         reasons = list(runners.map(partial(run_case, launcher, scratch), names))
-    return examples.report("pipelines", len(chosen), [pair for pair in zip(names, reasons, strict=True) if pair[1]])
+    return runner.report("pipelines", len(chosen), [pair for pair in zip(names, reasons, strict=True) if pair[1]])
 
 
 if __name__ == "__main__":

@@ -6,11 +6,12 @@ import subprocess
 from collections import Counter
 from pathlib import Path
 
-from case import Case
-from roles import Role
-from scene import CRASH, check, same, until
-from table import Row
-from verdict import is_ordered
+from kit.case import Case
+from kit.checks import check, same
+from kit.drivers import CRASH, until
+from kit.roles import Role
+from kit.table import Row
+from kit.verdict import is_ordered
 
 SHARES, PARTITIONS, KEYS, KEY_BYTES, NAME_BYTES, LIMIT = 2, 4, 12, 3, 11, 20
 PRODUCING = "send", "run"

@@ -5,13 +5,14 @@ import os
 import re
 import signal
 import socket
-import subprocess
 from contextlib import suppress
 from pathlib import Path
 
-from case import Broker, Failure, require
-from roles import Role
-from table import Row
+from kit.broker import BrokerProcess
+from kit.case import Broker, require
+from kit.checks import Failure
+from kit.roles import Role
+from kit.table import Row
 
 FIRST_FD, HIGH_FD = 3, 500
 
@@ -43,12 +44,9 @@ class ManagedBroker(Broker):
         environment = os.environ | {"NOTIFY_SOCKET": self._notifications.getsockname(), "LISTEN_FDS": str(len(fds)),
                                     "LISTEN_FDNAMES": ":".join(name for name, _ in self._stored)}
         command = f"SYSTEMD_EXEC_PID=$$ LISTEN_PID=$$ exec logsupervisor -f broker.ini {moves}"
-        with open("broker.err", "ab") as log:
-            self.process = subprocess.Popen(["bash", "-c", command], env=environment, pass_fds=fds, stderr=log,
-                                            start_new_session=True)
+        self.process = BrokerProcess(command=["bash", "-c", command], env=environment, pass_fds=fds, start_new_session=True)
         require(lambda: self._take_notifications() or self.has_ended(), "the broker's start")
-        if self.has_ended():
-            raise Failure("the broker did not start")
+        self.process.check_running()
 
     def stop(self, number: signal.Signals = signal.SIGTERM) -> None:
         """Signals all of the broker's processes, as KillMode=control-group does."""

@@ -23,7 +23,10 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from case import Failure, is_listening, run, wait_for
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
+
+from kit.case import is_listening
+from kit.checks import Failure, run, wait_for
 from manager import ManagedBroker
 from uwsgi_settings import check_uwsgi
 from visitors import VISITORS, Site, Visit

@@ -29,5 +29,5 @@ trap 'rm -rf "$scratch"' EXIT
 isolate=(setpriv --pdeathsig KILL unshare --net --mount --pid --mount-proc --kill-child)
 [ "$(id -u)" -eq 0 ] || isolate+=(--map-root-user)
 export PATH=$build:$tools/bin:$PATH:/usr/sbin:/sbin PYTHONDONTWRITEBYTECODE=1
-export PYTHONPATH=$here:$here/../examples:$here/../../client/python
+export PYTHONPATH=$here:$here/../../client/python
 env -C "$scratch" "${isolate[@]}" python3 "$here/run.py" "$@"

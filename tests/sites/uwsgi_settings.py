@@ -9,7 +9,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import NamedTuple
 
-from case import Broker, is_listening, require
+from kit.case import Broker, is_listening, require
 
 PORT = 8010
 UWSGI = f"uwsgi --master --http-socket 127.0.0.1:{PORT} --module uwsgi_site"

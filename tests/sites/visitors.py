@@ -10,7 +10,9 @@ from pathlib import Path
 from threading import Event, Thread
 from typing import NamedTuple
 
-from case import Failure, is_listening, list_processes, require
+from kit.broker import list_processes
+from kit.case import is_listening, require
+from kit.checks import Failure
 
 VISITORS = 6
 ANSWER_SECONDS = 60

@@ -2,11 +2,11 @@
 # Sourced by the parts that follow SEVERAL MACHINES in logbroker-kafka(8). The functions take their text from the manual.
 
 top=$(cd "$(dirname "$0")/../../.." && pwd)
-export PYTHONPATH=$top/client/python:$top/tests/examples PYTHONDONTWRITEBYTECODE=1 no_proxy='*'
+export PYTHONPATH=$top/client/python:$top/tests PYTHONDONTWRITEBYTECODE=1 no_proxy='*'
 
 # print_manual Session|Display TEXT [PAGE]: the commands, or the whole display, with this text.
 print_manual() {
-	python3 -c 'import manual, sys; print(getattr(manual, sys.argv[1])(*sys.argv[2:]).text(), end="")' \
+	python3 -c 'import sys; from kit import manual; print(getattr(manual, sys.argv[1])(*sys.argv[2:]).text(), end="")' \
 	    "$1" "${3:-logbroker-kafka.8}" "$2"
 }
 

@@ -9,12 +9,12 @@ import sys
 from pathlib import Path
 from typing import Any
 
-TOP = Path(__file__).resolve().parents[3]
-sys.path[:0] = [str(TOP / "tests/examples"), str(TOP / "tests/libraries")]
+sys.path += [str(folder) for folder in Path(__file__).resolve().parents if folder.name == "tests"]
 
-from drivers import Handle, start_driver  # noqa: E402
-from jobs import LEDGER, read_ledger  # noqa: E402
-from scene import check, same  # noqa: E402
+from kit import TOP
+from kit.checks import check, same
+from kit.consumers import LEDGER, read_ledger
+from kit.drivers import Handle, start_driver
 
 URL, ACTION, LANGUAGE, *PATHS = sys.argv[1:]
 
