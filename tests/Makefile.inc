@@ -71,7 +71,7 @@ SH_LOG_COMPILER = env CC='$(CC)' CFLAGS='$(CFLAGS)' \
 # With ThreadSanitizer.
 threaded_programs = \
 	%D%/blackbox/test_scenarios %D%/blackbox/test_retention_broker %D%/unit/test_board %D%/unit/test_jobs \
-	%D%/unit/test_manifest %D%/blackbox/test_lib_threaded %D%/blackbox/test_backup %D%/blackbox/test_backup_age
+	%D%/unit/test_manifest %D%/blackbox/test_lib_threaded %D%/blackbox/backup.sh %D%/blackbox/test_backup_age
 threaded_helpers =
 if HAVE_KAFKA
 threaded_programs += %D%/kafka/serve_writes %D%/kafka/serve_reads %D%/kafka/serve_shared %D%/kafka/serve_expect \

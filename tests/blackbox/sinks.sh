@@ -1,6 +1,6 @@
 #!/bin/bash
 # A checkpoint moves only after a flush of the output file, or after a command that has succeeded undisturbed.
-# The checks of a refusal run what its message advises. test_checkpoint_files.c has the flushes, and test_read_waiting.c an outage.
+# The checks of a refusal run what its message advises. checkpoint_files.sh has the flushes, and read_waiting.sh an outage.
 #
 # shellcheck disable=SC2317,SC2016 # check calls the functions; "$" in single quotes is for the commands
 set -u

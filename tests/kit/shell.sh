@@ -10,18 +10,18 @@ export LC_ALL=C LOGBROKER_CONTROL=control.sock
 unset NOTIFY_SOCKET SYSTEMD_EXEC_PID
 PATH=$build:$PATH
 
-# check FUNCTION [ARGUMENT...]: one test. Its first failing command fails it.
+# check FUNCTION [ARGUMENT...]: one test. Its first failing command fails it. A kit may set $check_wrapper, which then calls it.
 check() {
-	[[ ${LOGBROKER_TEST_OMIT:-} != *" $1 "* ]] || return 0
+	[[ ${LOGBROKER_TEST_OMIT:-} != *" $1 "* && ${LOGBROKER_TEST_ONLY:-$1} == "$1" ]] || return 0
 	local directory=$scratch/$((checks += 1)) status
 	mkdir "$directory"
 	(
 		set -eEo pipefail
 		trap 'echo "FAIL line $LINENO: $BASH_COMMAND"' ERR
-		trap 'jobs -p | xargs -r kill -KILL 2>/dev/null || :' EXIT
+		trap 'kill -KILL $(jobs -p) 2>/dev/null || :' EXIT
 		cd "$directory"
 		[ ! -p /dev/stdout ] || exec >"$directory.out"	# With a checkpoint, the tool refuses to inherit a pipe to a pager.
-		"$@"
+		${check_wrapper:+"$check_wrapper"} "$@"
 	)
 	status=$?
 	[ ! -e "$directory.out" ] || cat "$directory.out"
@@ -35,7 +35,7 @@ check() {
 
 # Prints the sums as Check does.
 finish() {
-	[[ $checks -gt 0 || -z ${LOGBROKER_TEST_OMIT:-} ]] || return 0	# All its checks are costly.
+	[[ $checks -gt 0 || -z ${LOGBROKER_TEST_OMIT:-}${LOGBROKER_TEST_ONLY:-} ]] || return 0	# All its checks are left out.
 	echo "$((100 * (checks - failures) / checks))%: Checks: $checks, Failures: $failures, Errors: 0"
 	[ $failures -eq 0 ]
 }
@@ -76,9 +76,14 @@ start_broker() {
 	: >broker.err
 	"${supervisor:-logsupervisor}" -f broker.ini 2>>broker.err 3>&- &
 	broker=$!
-	await grep -q '^ready:' broker.err
-	address=$(sed -n 's/^ready: listen=\([^ ]*\).*/\1/p' broker.err)
+	await read_ready_address
 	export LOGBROKER_ADDR=$address
+}
+
+# Sets $address from the broker's ready line. It starts no process, because hundreds of checks poll with it.
+read_ready_address() {
+	local pattern=$'(^|\n)ready: listen=([^ \n]*)'
+	[[ $(<broker.err) =~ $pattern ]] && address=${BASH_REMATCH[2]}
 }
 
 # signal_broker SIGNAL: to the supervisor and its workers at once, as systemd sends it.

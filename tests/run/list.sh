@@ -13,6 +13,7 @@ declare -A sources_of=(
 )
 # Only these reach some functions of worker/requests.
 sources_of[covering]+=$(printf ' tests/blackbox/test_%s.c' access journal_life protocol read_dated retention_broker shortage trim)
+sources_of[covering]+=' tests/blackbox/trim.sh'
 
 fail() {
 	echo "error: $*" >&2
