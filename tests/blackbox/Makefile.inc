@@ -50,9 +50,7 @@ test_helpers += %D%/conformance %D%/fake_worker
 %C%_conformance_LDADD = liblogbroker.la
 %C%_fake_worker_LDADD = libcommon.a
 
-test_scripts += %D%/old_kernel.sh %D%/aborted.sh
-test_helpers += %D%/linux_4_18
-%C%_linux_4_18_LDADD =
+test_scripts += %D%/inherited.sh %D%/aborted.sh
 
 suites += %D%/test_lib_linger
 %C%_test_lib_linger_LDFLAGS = $(libclock_ldflags)

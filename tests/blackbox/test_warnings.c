@@ -62,15 +62,15 @@ END_TEST
 static const struct {
 	const char *lines, *warning;
 } doubts[] = {
-	{ "[gateway]\nignore_parameters = _, limit\n", "ignore_parameters: '_, limit' cannot switch off .*remove these names" },
+	{ "[gateway]\nallow_host = a, .example\n", "allow_host: 'a, .example' has a word with a leading dot.*in full" },
 	{ "[log]\nretention_bytes = 10B\nretention_age = 6min\n[topic t]\nretention_bytes = 1048576\n"
 	    "retention_age = 1h30m\n", NULL },
-	{ "[gateway]\nignore_parameters = _, limits\n", NULL },
+	{ "[gateway]\nallow_host = a, log.example\n", NULL },
 };
 
 START_TEST(check_reload_and_start_warn_of_a_doubtful_value_until_it_is_corrected)
 {
-	const char *warning = doubts[_i].warning != NULL ? doubts[_i].warning : "\\(means\\|cannot switch\\)";
+	const char *warning = doubts[_i].warning != NULL ? doubts[_i].warning : "\\(means\\|leading dot\\)";
 
 	broker_prepare(&broker, NULL);
 	snprintf(command, sizeof(command), "sed -i '/^.log.$/d' broker.ini; cp broker.ini good; printf '%s' | cat good - >new\n"
