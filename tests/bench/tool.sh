@@ -25,12 +25,10 @@ time_reader() {
 }
 
 # consume_into pipe|batch PROGRAM RECORDS: with the tool of the side's build. A pipe has no checkpoint.
-# 1.13.0 has --exec in place of --exec-batch.
 consume_into() {
-	local consume=("$broker_build/logbroker" consume -n "$3" t) option=--exec-batch
-	[[ $("${consume[@]::2}" -h) == *"$option"* ]] || option=--exec
+	local consume=("$broker_build/logbroker" consume -n "$3" t)
 	if [ "$1" = batch ]; then
-		time_reader "$3" "${consume[@]}" --checkpoint position $option "$2"
+		time_reader "$3" "${consume[@]}" --checkpoint position --exec-batch "$2"
 	else
 		time_command bash -o pipefail -c "\"\$@\" | $2" bash "${consume[@]}"
 	fi
@@ -77,7 +75,7 @@ compare_file_outputs() {
 	title "consume --checkpoint >file, $1 records of $2 B"
 	figure elapsed_us ms 1e3
 	show_change broker 'without a command' '<=1.05x'
-	show_change broker_cat 'through a command' # 2.0.0 does not flush this file
+	show_change broker_cat 'through a command'
 }
 
 row_file() {

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs the programs of each release since 1.13.0 with this build's broker and library, and goes back to each.
+# Runs the programs of the last release with this build's broker and library, and goes back to that release.
 # Needs the git history, from which it builds them once, in ${XDG_CACHE_HOME:-~/.cache}/logbroker/releases.
 #
 # shellcheck disable=SC2317 # check calls the functions
@@ -10,13 +10,14 @@ set -u
 . "$(dirname "$0")/../kit/skip.sh"
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
-read -r oldest later < <(awk '$1 == "1.13.0", 0 { print $2 }' "$top/tests/releases" | xargs)
+commit=$("$top/tests/kit/last_release.sh")
+release=${XDG_CACHE_HOME:-~/.cache}/logbroker/releases/$commit
 
 # The checks read the release's sources and run its programs, both in $release. All checkouts share it, so no check may write there.
 build_release() (
 	mkdir -p "${release%/*}" && exec 9>"$release.lock" && flock 9 || exit
 	[ ! -e "$release/built" ] || exit 0
-	rm -rf "$release" && mkdir "$release" && cd "$release" && git -C "$top" archive "$1" | tar -x && autoreconf -i &&
+	rm -rf "$release" && mkdir "$release" && cd "$release" && git -C "$top" archive "$commit" | tar -x && autoreconf -i &&
 	    CONFIG_SHELL=/bin/sh ./configure -q --disable-dependency-tracking CFLAGS=-O0 &&
 	    make -s -j2 logsupervisor logworker loggateway logbroker liblogbroker-event.la && touch built
 )
@@ -52,7 +53,6 @@ data_and_checkpoints_survive_upgrade_and_downgrade() {
 	done
 }
 
-# The release does not update known/, so its entries are out of date at the next upgrade.
 the_release_accepts_the_list_of_logs() {
 	topics=$'t = 4\nu = 1' start_broker
 	seq 100 | logbroker produce t/0
@@ -183,7 +183,7 @@ cut_power() {
 	serves_all_records "$1"
 }
 
-# the_journals_of_the_release_are_replayed TOPIC...: this build keeps all topics in one worker. 1.13.0 gives each its own.
+# the_journals_of_the_release_are_replayed TOPIC...
 the_journals_of_the_release_are_replayed() {
 	local names=$* topics
 	topics=$(printf '%s = 4\n' "$@")$'\n[log]\nsegment_bytes = 128KiB\nflush_interval = off'
@@ -191,23 +191,6 @@ the_journals_of_the_release_are_replayed() {
 	[ "$(grep -c ^last expected)" -eq $((4 * $#)) ]
 	serves_all_records "$build"
 	logbroker verify data
-}
-
-# The way back after a power cut needs one start of this build.
-the_release_leaves_a_later_journal_alone() {
-	local names=t topics=$'t = 4\n[log]\nsegment_bytes = 128KiB'
-	await cut_power "$build"
-	rm -r data
-	cp -a cut data
-	start_on_two_processors "$release"
-	has_status 3 logbroker consume t 2>consume.err
-	stop_broker
-	grep -q 'from a later version; run that version' broker.err
-	start_on_two_processors "$build"
-	stop_broker
-	rm -r cut
-	cp -a data cut
-	serves_all_records "$release"
 }
 
 the_release_serves_a_log_with_a_dropped_record() {
@@ -413,20 +396,12 @@ the_released_library_works() {
 	run_released_driver "$release" "$1"
 }
 
-# upgrade_go_module DIRECTORY: applies the upgrade steps of NEWS to its driver.
-upgrade_go_module() {
-	if grep -q 'batch\.Records' "$1/driver.go"; then
-		sed -i 's/batch\.Records/slices.Collect(batch.All())/; s/^import ($/&\n\t"slices"/' "$1/driver.go"
-	fi
-	go -C "$1" mod tidy # A module needs the "go" line of the modules that it requires.
-}
-
 # the_released_calls_work_with_this_library LANGUAGE: a driver uses each call of the manual, and finds its library in its tree.
 the_released_calls_work_with_this_library() {
 	mkdir -p tree/tests
 	cp -r "$release/tests/libraries" tree/tests
 	ln -s "$top/client" tree
-	[ "$1" != go ] || upgrade_go_module tree/tests/libraries/go
+	[ "$1" != go ] || go -C tree/tests/libraries/go mod tidy # A module needs the "go" line of the modules that it requires.
 	run_released_driver "$PWD/tree" "$1"
 }
 
@@ -569,34 +544,18 @@ check_upgrade_and_way_back() {
 	check the_writers_continue_each_other
 }
 
-check_older_journal_format() {
-	check the_release_leaves_a_later_journal_alone
-}
-
-# check_release COMMIT FUNCTION: the function has the checks.
-check_release() {
-	local release=${XDG_CACHE_HOME:-~/.cache}/logbroker/releases/$1
-	echo "Release $1: $2"
-	if ! git -C "$top" cat-file -e "$1"; then
-		skip "no git history" "$2 with $1"
-	elif build_release "$1" >"$scratch/build.log" 2>&1; then
-		"$2"
-	else
-		tail -n 20 "$scratch/build.log"
-		exit 1
-	fi
-}
-
 check log_lines_with_binary_bytes_are_stored
 check an_ndjson_line_with_two_arrays_stays_a_record
 check the_socket_for_records_is_no_control_socket
 check a_comment_in_the_ini_does_not_fail_a_backup "$build"
-for commit in $oldest $later; do
-	check_release "$commit" check_programs
-	check_release "$commit" check_upgrade_and_way_back
-done
-for commit in $later; do
-	check_release "$commit" check_programs_of_the_manual
-done
-check_release "$oldest" check_older_journal_format
+if ! git -C "$top" cat-file -e "$commit"; then
+	skip 'no git history' check_programs check_upgrade_and_way_back check_programs_of_the_manual
+elif build_release >"$scratch/build.log" 2>&1; then
+	check_programs
+	check_upgrade_and_way_back
+	check_programs_of_the_manual
+else
+	tail -n 20 "$scratch/build.log"
+	exit 1
+fi
 finish

@@ -91,13 +91,12 @@ make_namespace() {
 	await kubectl get serviceaccount default
 }
 
-# take_files [RELEASE]
 take_files() {
-	if [ $# = 0 ]; then
-		cp "$top"/etc/kubernetes/*.yaml .
-	else
-		git -C "$top" archive "$(awk -v name="$1" '$1 == name { print $2 }' "$top/tests/releases"):etc/kubernetes" | tar -x
-	fi
+	cp "$top"/etc/kubernetes/*.yaml .
+}
+
+take_released_files() {
+	git -C "$top" archive "$("$top/tests/kit/last_release.sh"):etc/kubernetes" | tar -x
 }
 
 # locate CLAIM: prints the directory of its volume.
@@ -569,7 +568,7 @@ group_page() {
 }
 
 group_upgrade() {
-	take_files 1.13.0 || exit
+	take_released_files || exit
 	check the_pod_starts_on_new_volumes
 	check the_deletion_of_the_namespace_loses_nothing
 	check apply_upgrades_the_running_statefulset

@@ -13,13 +13,11 @@ upgrade_images() {
 	[ "$(engine inspect --format '{{.Config.Labels.release}}' logbroker-{broker,backup}-1 | uniq)" = "$release" ]
 }
 
-the_folder_of_1_13_0_works_and_takes_the_new_files() {
+the_folder_of_the_last_release_works_and_takes_the_new_files() {
 	mkdir "$work/old"
 	cd "$work/old" || return
-	git -C "$top" archive "$(awk '$1 == "1.13.0" { print $2 }' "$top/tests/releases"):etc/compose" | tar -x
+	git -C "$top" archive "$("$top/tests/kit/last_release.sh"):etc/compose" | tar -x
 	echo "LOGBROKER_SOURCE=$work/tree" >.env
-	# This is the step that NEWS gives for a consumer that only prints.
-	sed -i 's/ follow --checkpoint / follow --allow-pipe --checkpoint /' compose.yaml
 	docker compose up -d
 	all_is_well
 	docker compose down -v

@@ -12,7 +12,7 @@ endif
 	%D%/rest.c %D%/rest.h %D%/session.c %D%/session.h
 libclock_ldflags = $(AM_LDFLAGS) -Wl,--wrap=lb_common_clock_now_ns
 EXTRA_DIST += %D%/cgroup.sh %D%/gaps.sh %D%/kafka.sh %D%/round_trip.sh %D%/shell.sh %D%/skip.sh %D%/wallclock.sh
-EXTRA_DIST += %D%/leak_check.c %D%/python.sh %D%/runtimes.sh %D%/tool.sh
+EXTRA_DIST += %D%/last_release.sh %D%/leak_check.c %D%/python.sh %D%/runtimes.sh %D%/tool.sh
 EXTRA_DIST += %D%/__init__.py %D%/broker.py %D%/case.py %D%/checks.py %D%/consumers.py %D%/drivers.py
 EXTRA_DIST += %D%/launcher.py %D%/manual.py %D%/mishaps.py %D%/nginx.py %D%/powercut.py %D%/relay.py
 EXTRA_DIST += %D%/roles.py %D%/runner.py %D%/slowdisk.py %D%/table.py %D%/verdict.py

@@ -23,7 +23,7 @@ LOGBROKER_BUILD=$(realpath "${LOGBROKER_BUILD:-.}")
 # shellcheck source=tests/kit/cgroup.sh
 . "$top/tests/kit/cgroup.sh"
 helper=${LOGBROKER_TEST_HELPER:-$build/tests/memory/helper}
-newest=$(awk '/^[^#]/ { commit = $2 } END { print commit }' "$top/tests/releases")
+newest=$("$top/tests/kit/last_release.sh")
 segment=00000000000000000000
 full_records=512000	# of 1 KiB with the header
 quiet_records=$((55 * 86400))

@@ -3,7 +3,7 @@
 # Their version ends with ~released, so they are older than today's packages even before the version is raised.
 set -euo pipefail
 top=$(realpath "$(dirname "$0")/../..")
-commit=$(awk '/^[^#]/ { commit = $2 } END { print commit }' "$top/tests/releases")
+commit=$("$top/tests/kit/last_release.sh")
 mkdir -p "${1:?usage: $0 DIRECTORY}"
 cd "$1"
 
