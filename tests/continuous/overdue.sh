@@ -95,7 +95,7 @@ off_forgets_the_backup() {
 
 # No reload precedes the first restart.
 the_advice_forgets_only_this_backup() {
-	local advice='set max_backup_age = off, restart the broker, set it to auto, and reload'
+	local advice='set max_backup_age = off in broker.ini and restart the broker. Then remove that line and reload'
 	start_broker
 	report age_ms=3700000
 	exits 0 status
@@ -104,7 +104,7 @@ the_advice_forgets_only_this_backup() {
 	grep -q "$advice" out
 	stop_broker
 	broker_keys='max_backup_age = off' start_broker
-	sed -i '/max_backup_age/s/off/auto/' broker.ini
+	sed -i '/max_backup_age/d' broker.ini
 	exits 0 reload
 	exits 0 status --check
 	stop_broker
