@@ -133,6 +133,15 @@ START_TEST(a_move_during_a_roll_is_noticed_by_the_next_check)
 }
 END_TEST
 
+START_TEST(a_look_up_that_fails_for_another_reason_is_no_move)
+{
+	worker.data_fd = -1;
+	check_once();
+	worker.data_fd = kit.data_fd;
+	ck_assert(!partition_failed(lane.log));
+}
+END_TEST
+
 START_TEST(among_many_logs_a_quiet_one_is_looked_up_in_its_turn)
 {
 	int look_ups = 0;
@@ -172,6 +181,7 @@ main(void)
 	tcase_add_test(tests, a_released_log_is_not_failed);
 	tcase_add_test(tests, a_move_refuses_the_producers_of_a_running_flush);
 	tcase_add_test(tests, a_move_during_a_roll_is_noticed_by_the_next_check);
+	tcase_add_test(tests, a_look_up_that_fails_for_another_reason_is_no_move);
 	tcase_add_test(tests, among_many_logs_a_quiet_one_is_looked_up_in_its_turn);
 	tcase_add_test(tests, among_many_logs_one_with_new_records_is_looked_up_at_once);
 	return unit_run(suite);
