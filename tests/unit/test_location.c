@@ -1,6 +1,9 @@
 /* The look-up of active segments, in each order with the broker's own changes of their names. */
+#include <linux/capability.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "tests/kit/lanekit.h"
@@ -142,6 +145,37 @@ START_TEST(a_look_up_that_fails_for_another_reason_is_no_move)
 }
 END_TEST
 
+/* Root may enter any directory, unless it gives up its capabilities. */
+static void
+check_without_privileges(void)
+{
+	struct __user_cap_header_struct header = { .version = _LINUX_CAPABILITY_VERSION_3 };
+	struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
+	uint32_t effective;
+
+	ck_assert_int_eq(syscall(SYS_capget, &header, sets), 0);
+	effective = sets[0].effective;
+	sets[0].effective = 0;
+	ck_assert_int_eq(syscall(SYS_capset, &header, sets), 0);
+	check_once();
+	sets[0].effective = effective;
+	ck_assert_int_eq(syscall(SYS_capset, &header, sets), 0);
+}
+
+/* `_i` is 1 if that directory has taken the log's place, as a copy does that root has made with cp -r. */
+START_TEST(a_forbidden_directory_is_a_move_only_if_it_is_another_one)
+{
+	if (_i == 1) {
+		move_directory();
+		ck_assert_int_eq(mkdir(kit.path, 0700), 0);
+	}
+	ck_assert_int_eq(chmod(kit.path, 0), 0);
+	check_without_privileges();
+	ck_assert_int_eq(chmod(kit.path, 0700), 0);
+	ck_assert_int_eq(lane_find_move(&lane), _i == 1 ? BOARD_MOVED : BOARD_NOT_MOVED);
+}
+END_TEST
+
 START_TEST(among_many_logs_a_quiet_one_is_looked_up_in_its_turn)
 {
 	int look_ups = 0;
@@ -182,6 +216,7 @@ main(void)
 	tcase_add_test(tests, a_move_refuses_the_producers_of_a_running_flush);
 	tcase_add_test(tests, a_move_during_a_roll_is_noticed_by_the_next_check);
 	tcase_add_test(tests, a_look_up_that_fails_for_another_reason_is_no_move);
+	tcase_add_loop_test(tests, a_forbidden_directory_is_a_move_only_if_it_is_another_one, 0, 2);
 	tcase_add_test(tests, among_many_logs_a_quiet_one_is_looked_up_in_its_turn);
 	tcase_add_test(tests, among_many_logs_one_with_new_records_is_looked_up_at_once);
 	return unit_run(suite);

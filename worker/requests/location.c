@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 
 #include "common/lockfile.h"
 #include "worker/requests/flush.h"
@@ -49,9 +50,20 @@ report_data_dir(const struct location *location)
 
 /* ---- The logs ---- */
 
+/* The broker may not enter a copy that root has made with cp -r, so only the directory shows that change. */
+static bool
+has_other_directory(const struct lane *lane)
+{
+	struct statx named;
+
+	if (statx(lane->worker->data_fd, lane->name, AT_STATX_DONT_SYNC, STATX_INO, &named) == -1)
+		return false;
+	return named.stx_ino != lane->location.inode || makedev(named.stx_dev_major, named.stx_dev_minor) != lane->location.device;
+}
+
 /*
  * Follows the path as a start does. The open files keep its parts in the kernel's cache, so this reads no disk. It asks for no
- * times, because that would make the next append dirty the inode. Other errors than a wrong path prove nothing.
+ * times, because that would make the next append dirty the inode. An error alone proves a move only if it means a wrong path.
  */
 static bool
 is_displaced(const struct lane *lane)
@@ -63,7 +75,7 @@ is_displaced(const struct lane *lane)
 	segment_name(file, segment->base);
 	snprintf(path, sizeof(path), "%s/%s", lane->name, file);
 	if (statx(lane->worker->data_fd, path, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC, STATX_INO, &named) == -1)
-		return errno == ENOENT || errno == ENOTDIR || errno == ELOOP;
+		return errno == ENOENT || errno == ENOTDIR || errno == ELOOP || has_other_directory(lane);
 	if (statx(segment->fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &used) == -1)
 		return false;
 	return used.stx_ino != named.stx_ino || used.stx_dev_major != named.stx_dev_major ||
@@ -123,7 +135,8 @@ choose_logs(struct location *location, struct worker *worker)
 
 		if ((watermark == lane->location.watermark && i % turns != location->turn) || !lane_writable(lane))
 			continue;
-		lane->location = (struct location_lane){ partition_get_active(lane->log), location->lanes, watermark };
+		lane->location = (struct location_lane){ partition_get_active(lane->log), location->lanes, watermark,
+			partition_device(lane->log), partition_inode(lane->log) };
 		segment_hold(lane->location.segment);
 		location->lanes = lane;
 	}

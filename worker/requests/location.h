@@ -16,6 +16,8 @@ struct location_lane {
 	struct segment *segment;	/* one reference, or NULL */
 	struct lane *next;		/* in the check */
 	int64_t watermark;		/* when the last look-up began */
+	dev_t device;			/* of the log's directory; the job must not touch the log, which may be replaced */
+	ino_t inode;
 };
 
 /* Zero-initialise. */
