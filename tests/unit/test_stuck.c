@@ -187,6 +187,22 @@ START_TEST(one_hung_share_of_three_is_reported)
 }
 END_TEST
 
+/* No sample sees a connection of the failing share, so only its closed rows show which partitions belong together. */
+START_TEST(a_restart_loop_of_one_share_is_reported_while_the_other_moves)
+{
+	struct reader working = { .kind = ROSTER_ENDLESS, .stride = 2 };
+	struct reader failing = { .kind = ROSTER_ENDLESS, .first = 1, .stride = 2 };
+
+	while (now_s < 2 * STUCK_SHARE_S) {
+		positions[0]++;
+		request(&working);
+		run_and_exit(&failing);
+		expect_until(now_s + STEP_S, now_s >= STUCK_SHARE_S);
+	}
+	expect_report(1, 4, 4 * END);
+}
+END_TEST
+
 /* It takes 4 seconds for a record, and 100 records of each partition in turn. Its position arrives once a minute. */
 START_TEST(a_slow_reader_is_not_reported)
 {
@@ -330,6 +346,7 @@ main(void)
 	tcase_add_loop_test(tests, a_request_ahead_of_the_saved_position_hides_no_restart_loop, 0, 2);
 	tcase_add_test(tests, a_follower_that_hangs_in_its_first_batch_is_stuck_until_it_has_gone);
 	tcase_add_test(tests, one_hung_share_of_three_is_reported);
+	tcase_add_test(tests, a_restart_loop_of_one_share_is_reported_while_the_other_moves);
 	tcase_add_test(tests, a_slow_reader_is_not_reported);
 	tcase_add_test(tests, a_replay_after_a_rewind_is_not_reported);
 	tcase_add_test(tests, the_time_begins_with_the_first_unread_record);
