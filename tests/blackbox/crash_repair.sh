@@ -248,6 +248,27 @@ dropping_the_journal_keeps_the_records_that_fit() {
 	stop_broker
 }
 
+a_new_worker_waits_for_the_log_that_its_journal_continues() {
+	local workers
+	configure 'a b'
+	start_broker
+	append a 0 9
+	cp -a data/a-0 copy
+	seq -f 'a %090g' 10 999 | logbroker produce a
+	last=999
+	append_until_journaled
+	mv data/a-0 original
+	mv copy data/a-0
+	read -ra workers <"/proc/$broker/task/$broker/children" || :
+	kill -KILL "${workers[@]}"
+	kill -CONT "$broker"
+	await grep -q 'a-0: .*probably moved or replaced.* continues it' broker.err
+	mv -T --backup=numbered original data/a-0
+	await grep -q 'a-0: is open again: .* nothing is lost' broker.err
+	has_records a a $last
+	stop_broker
+}
+
 # The large append flushes each segment, so the later entries do not continue the copy.
 one_command_opens_the_copy_of_a_running_broker() {
 	local name
@@ -363,6 +384,7 @@ check one_command_releases_the_journal_of_a_deleted_topic 'a b'
 check dropping_the_journal_accepts_no_missing_log
 check accepting_one_missing_log_keeps_the_records_of_another
 check dropping_the_journal_keeps_the_records_that_fit
+check a_new_worker_waits_for_the_log_that_its_journal_continues
 check one_command_opens_the_copy_of_a_running_broker
 check verify_fails_if_the_link_to_a_partition_leads_nowhere
 check a_trim_fails_while_the_journal_of_a_deleted_topic_has_copies

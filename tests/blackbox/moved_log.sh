@@ -146,6 +146,71 @@ a_restart_finds_the_original() {
 	stop_broker
 }
 
+# A new worker finds a copy with 3 of 13 records. The restart removes the journal, which could complete that copy.
+replace_before_the_look_up() {
+	local workers
+	fill
+	cp -a data/a-0 copy
+	seq 4 13 | logbroker produce a
+	stop_broker
+	start_broker
+	read -ra workers <"/proc/$broker/task/$broker/children" || :
+	kill -STOP "${workers[@]}"
+	mv data/a-0 original
+	mv -T copy data/a-0
+	kill -KILL "${workers[@]}"
+	await grep -q 'a-0: .*ends at offset 3, but 13 had been' broker.err
+}
+
+a_new_worker_waits_for_the_original() {
+	replace_before_the_look_up
+	await_refusal 'probably moved or replaced'
+	put_back original
+	continues_after 13
+}
+
+a_restart_reports_a_copy_that_only_a_new_worker_noticed() {
+	replace_before_the_look_up
+	stop_broker
+	start_broker
+	grep -q 'a-0: the log ended at offset 13 when its worker stopped, and ends at 3 now' broker.err
+	stop_broker
+}
+
+# PARTITION: of the topic c. Notes the record in acknowledged.PARTITION, if the broker takes it.
+takes_record() {
+	echo x | logbroker produce -p "$1" c 2>produce.err && echo x >>"acknowledged.$1"
+}
+
+refuses_record() {
+	! takes_record "$1"
+}
+
+# The two partitions of c have different workers.
+a_replaced_data_dir_takes_no_records_until_it_is_back() {
+	fill 'c = 2'
+	mkdir copy
+	cp -a data/?-? copy
+	mv data original
+	mv copy data
+	await grep -q 'data no longer names the data directory in use, but another one' broker.err
+	await refuses_record 0
+	await refuses_record 1
+	logbroker restart-worker --all >restart.err
+	refuses_record 1
+	refuses_record 0
+	logbroker consume a | cmp - <(seq 3)
+	mv -T --backup=numbered original data
+	await takes_record 0
+	await takes_record 1
+	logbroker status --check >check.err
+	stop_broker
+	start_broker
+	logbroker consume -p 0 c | cmp - acknowledged.0
+	logbroker consume -p 1 c | cmp - acknowledged.1
+	stop_broker
+}
+
 # The moved log c shows that the worker has looked at all logs after the last change.
 the_brokers_own_work_is_no_move() {
 	mkdir real disk
@@ -176,5 +241,8 @@ check a_changed_link_is_noticed
 check a_removed_log_is_noticed_without_an_append
 check a_restart_reports_the_records_that_a_copy_lacks
 check a_restart_finds_the_original
+check a_new_worker_waits_for_the_original
+check a_restart_reports_a_copy_that_only_a_new_worker_noticed
+check a_replaced_data_dir_takes_no_records_until_it_is_back
 check the_brokers_own_work_is_no_move
 finish

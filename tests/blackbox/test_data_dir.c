@@ -8,12 +8,14 @@
 
 static const struct {
 	const char *before, *change, *reason, *undo;
-	bool mounts;
+	bool mounts, refuses;
 } changes[] = {
-	{ "", "mv data old; cp -a old data", "data_dir: no longer names", "rm -r data; mv old data", false },
-	{ "", "mount -t tmpfs late data", "data_dir: no longer names", "umount -l data", true },
-	{ "mkdir a b; ln -s a data", "ln -sfn b data", "data_dir: no longer names", "ln -sfn a data", false },
-	{ "", "mv data/lock .", "data_dir: the lock file was removed", "mv lock data", false },
+	{ "", "mv data old; cp -a old data", "data_dir: no longer names", "rm -r data; mv old data", .refuses = true },
+	{ "", "mount -t tmpfs late data", "data_dir: no longer names", "umount -l data", .mounts = true, .refuses = true },
+	{ "mkdir a b; ln -s a data", "ln -sfn b data", "data_dir: no longer names", "ln -sfn a data", .refuses = true },
+	{ "", "mv data old", "data_dir: no longer names", "mv old data", .refuses = false },
+	{ "mkdir -p a/b; ln -s a/b data", "mv a c; touch a", "data_dir: no longer names", "rm a; mv c a", .refuses = false },
+	{ "", "mv data/lock .", "data_dir: the lock file was removed", "mv lock data", .refuses = false },
 };
 
 enum { CHANGES = sizeof(changes) / sizeof(changes[0]) };
@@ -30,6 +32,15 @@ produce_at(const struct broker *broker, int64_t offset)
 }
 
 static void
+expect_refusal(const struct broker *broker)
+{
+	int fd = wire_connect_tcp(broker->port);
+
+	ck_assert_int_eq(wire_produce_one(fd, "t", 0, WIRE_FORCED, "x", 1, nullptr), WIRE_STORAGE_FAILURE);
+	close(fd);
+}
+
+static void
 start_and_change(struct broker *broker, int row)
 {
 	broker_prepare(broker, NULL);
@@ -39,7 +50,6 @@ start_and_change(struct broker *broker, int row)
 	produce_at(broker, 0);
 	admin_run(broker, changes[row].change);
 	admin_run(broker, "logbroker restart-worker 0");
-	produce_at(broker, 1);
 }
 
 /* One broker per row, side by side: a broker checks its path once a second. */
@@ -56,11 +66,19 @@ START_TEST(records_stay_in_the_locked_directory_and_health_is_red_until_it_is_ba
 		start_and_change(&brokers[i], rows[i]);
 	for (int i = 0; i < count; i++) {
 		admin_wait_page(&brokers[i], "/healthz", changes[rows[i]].reason);
+		if (changes[rows[i]].refuses) {
+			ck_assert(broker_wait_log(&brokers[i], "All partitions refuse writes", ADMIN_WAIT_MS));
+			expect_refusal(&brokers[i]);
+		} else {
+			produce_at(&brokers[i], 1);
+		}
 		ck_assert_int_ge(broker_count_log(&brokers[i], " error worker 0: "), 1);
 		admin_run(&brokers[i], changes[rows[i]].undo);
 	}
 	for (int i = 0; i < count; i++) {
 		admin_wait_page(&brokers[i], "/healthz", "ok\n");
+		if (changes[rows[i]].refuses)
+			produce_at(&brokers[i], 1);
 		broker_stop(&brokers[i]);
 		broker_restart(&brokers[i], NULL);
 		produce_at(&brokers[i], 2);

@@ -15,6 +15,8 @@ constexpr int LARGE_BATCH = 2 * SEGMENT_BYTES / RECORD_BYTES;	/* its roll replac
 
 static struct location location;
 static int32_t slot_counts[2];
+static struct board_worker first_counters;
+static struct board first_board = { .worker = &first_counters };
 
 /* Worker 1 leaves the data directory to worker 0. */
 static void
@@ -25,6 +27,8 @@ set_up(void)
 	location = (struct location){};
 	slot_counts[0] = 0;
 	slot_counts[1] = 1;
+	first_counters = (struct board_worker){};
+	worker.boards = &first_board;
 	worker.number = 1;
 	worker.topics = (struct topics){ .group_count = 2, .slot_counts = slot_counts };
 	worker.data_fd = kit.data_fd;
@@ -203,6 +207,22 @@ START_TEST(among_many_logs_one_with_new_records_is_looked_up_at_once)
 }
 END_TEST
 
+START_TEST(appends_are_refused_only_while_worker_0_finds_another_data_dir)
+{
+	board_set(&first_counters.data_dir, BOARD_DATA_REPLACED);
+	check_once();
+	append(1);
+	run_all();
+	ck_assert_int_eq(refused, 1);
+	ck_assert_int_eq(board_get(&lane.slot->high_watermark), 0);
+	board_set(&first_counters.data_dir, BOARD_DATA_MOVED);
+	check_once();
+	append(1);
+	run_all();
+	ck_assert_int_eq(produced, 1);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -219,5 +239,6 @@ main(void)
 	tcase_add_loop_test(tests, a_forbidden_directory_is_a_move_only_if_it_is_another_one, 0, 2);
 	tcase_add_test(tests, among_many_logs_a_quiet_one_is_looked_up_in_its_turn);
 	tcase_add_test(tests, among_many_logs_one_with_new_records_is_looked_up_at_once);
+	tcase_add_test(tests, appends_are_refused_only_while_worker_0_finds_another_data_dir);
 	return unit_run(suite);
 }

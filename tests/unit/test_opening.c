@@ -234,20 +234,19 @@ START_TEST(D03_a_released_log_is_forced_as_far_as_the_board_says)
 }
 END_TEST
 
-START_TEST(less_than_was_published_stays_closed)
+START_TEST(less_than_was_published_counts_as_moved)
 {
 	begin();
 	board(BOARD_OPEN, RECORDS + 2, RECORDS, false);
 	start();
 	ck_assert_int_eq(told_failed, 1);
 	ck_assert_ptr_null(lane.log);
-	expect_board(BOARD_CLOSED, RECORDS + 2, RECORDS);
-	/* The next process is to hold it to the same. */
+	expect_board(BOARD_FAILED, RECORDS + 2, RECORDS);
+	/* With a move, each later attempt must reach the watermark too. */
+	ck_assert_int_eq(lane_find_move(&lane), BOARD_MOVED);
 	ck_assert_int_eq(slot.forcing, 0);
-	ck_assert_int_eq(count_lines("partition t-0: stays closed: the log on disk ends at offset 5, but 7 had been published"), 1);
-	worker.now_ns += 1000 * S;
-	opening_start_due(&lane);
-	ck_assert_ptr_null(submitted);
+	ck_assert_int_eq(count_lines("Otherwise: the log on disk ends at offset 5, but 7 had been published"), 1);
+	ck_assert(backoff_due(&lane.backoff, worker.now_ns + S));
 	end();
 }
 END_TEST
@@ -290,7 +289,8 @@ START_TEST(less_than_was_forced_is_not_used)
 	start();
 	ck_assert_int_eq(told_failed, 1);
 	ck_assert_ptr_null(lane.log);
-	expect_board(_i == 0 ? BOARD_CLOSED : BOARD_FAILED, RECORDS + 2, RECORDS + 1);
+	expect_board(BOARD_FAILED, RECORDS + 2, RECORDS + 1);
+	ck_assert_int_eq(lane_find_move(&lane), _i == 0 ? BOARD_MOVED : BOARD_NOT_MOVED);
 	/* What the next process needs to know. */
 	ck_assert_int_eq(slot.forcing, _i == 0);
 	ck_assert_int_eq(count_lines("the log on disk ends at offset 5, but 6 had been flushed"), 1);
@@ -516,7 +516,7 @@ main(void)
 	tcase_add_test(tests, a_first_start_reads_from_the_disk);
 	tcase_add_test(tests, a_process_that_died_leaves_a_cache_to_believe);
 	tcase_add_loop_test(tests, D03_a_released_log_is_forced_as_far_as_the_board_says, 0, 3);
-	tcase_add_test(tests, less_than_was_published_stays_closed);
+	tcase_add_test(tests, less_than_was_published_counts_as_moved);
 	tcase_add_loop_test(tests, after_a_force_that_failed_the_durable_end_must_come_back, 0, 4);
 	tcase_add_test(tests, after_a_force_that_failed_without_a_loss);
 	tcase_add_loop_test(tests, less_than_was_forced_is_not_used, 0, 2);

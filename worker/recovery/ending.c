@@ -148,6 +148,7 @@ check_published(struct recovery *r, int64_t end)
 
 	if (end >= needed_end)
 		return 0;
+	r->is_too_short = true;
 	return refuse_log(r, "the log on disk ends at offset %" PRId64 ", but %" PRId64 " had been %s: acknowledged records "
 	    "are lost. Nothing was changed. Restore the directory from a backup; or stop and start the whole broker to "
 	    "accept the loss", end, needed_end,

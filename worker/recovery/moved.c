@@ -45,15 +45,23 @@ moved_check(struct recovery *r)
 	    "the whole broker", r->name, has_none ? "is missing or damaged" : "belongs to another log");
 }
 
+/* The end of a worker takes no record from a log. A failed flush can, and a start of the broker knows no earlier end. */
+bool
+moved_is_suspected(const struct recovery *r)
+{
+	return r->is_too_short && r->needed_end > 0 && !start_follows_failure(r->start);
+}
+
 void
 moved_advise(struct recovery *r)
 {
 	char reason[PARTITION_WHY_BYTES];
 
 	memcpy(reason, r->why, sizeof(reason));
-	if (r->known->move == BOARD_MOVED)
-		refuse_log(r, "it was moved or replaced. Undo that while the broker runs. If its directory has a new name, run: "
-		    "mv -T --backup=numbered NEW_NAME '%s/%s'. Otherwise: %s", recovery_name_data_dir(r), r->name, reason);
+	if (r->known->move == BOARD_MOVED || moved_is_suspected(r))
+		refuse_log(r, "it was probably moved or replaced. Undo that while the broker runs. If its directory has a new "
+		    "name, run: mv -T --backup=numbered NEW_NAME '%s/%s'. Otherwise: %s",
+		    recovery_name_data_dir(r), r->name, reason);
 	else if (r->known->move == BOARD_REMOVED)
 		refuse_log(r, "a stop loses the deleted files that are still open, so first see 'Recover a deleted partition' in "
 		    "logbroker-operations(7). Otherwise: %s", reason);

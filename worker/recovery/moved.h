@@ -12,7 +12,13 @@ struct recovery;
 /* Returns 0 if the log was not moved, or if its place may hold it again. Otherwise refuses as in refuse.h. */
 [[nodiscard]] int moved_check(struct recovery *r);
 
-/* After any refusal: puts the way back before the reason, if the log was moved. The reason may advise a stop, which loses it. */
+/*
+ * After any refusal: returns true if a new worker has found the log too short. The previous worker may have ended before it noticed
+ * a move, so the log counts as moved from now on.
+ */
+bool moved_is_suspected(const struct recovery *r);
+
+/* After any refusal: puts the way back before the reason, if the log seems moved. The reason may advise a stop, which loses it. */
 void moved_advise(struct recovery *r);
 
 #endif

@@ -27,6 +27,7 @@ struct partition_opened {
 	struct partition *partition;
 	int64_t truncated_bytes;		/* what recovery has cut */
 	bool created;				/* there was no log: a new one begins at offset 0 */
+	bool seems_moved;			/* with OPEN_REFUSED: try again later, as a moved log; see moved.h */
 	int short_of;				/* errno of a shortage, or 0 */
 	char why[PARTITION_WHY_BYTES];		/* after a failure: what is wrong, where, what to do */
 };

@@ -37,6 +37,7 @@ struct recovery {
 	int index_error;		/* errno of storing that point; 0 = done */
 	int64_t truncated_bytes;
 	bool created;			/* as in struct partition_opened */
+	bool is_too_short;		/* the log was refused because it ends before records that the board or a journal shows */
 	bool failed;			/* a flush has failed, or direct I/O has */
 	int short_of;			/* errno of a shortage, or 0 */
 };

@@ -30,7 +30,7 @@ enum start_kind : uint8_t {
 	START_KINDS,
 };
 
-/* The end on the board that the log must reach. A shorter log has lost acknowledged records, and stays closed. */
+/* The end on the board that the log must reach. A shorter log lacks acknowledged records, and does not open. */
 enum start_reach : uint8_t {
 	START_REACH_NOTHING,
 	START_REACH_WATERMARK,		/* only a process has ended, so the cache has all that it wrote */

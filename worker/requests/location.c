@@ -15,37 +15,54 @@ constexpr int QUIET_LOGS_PER_CHECK = 250;
 
 /* ---- The data directory ---- */
 
+/*
+ * Only another directory in its place is a reason to refuse writes, because a start would continue there. A failed look-up may come
+ * from a renamed working directory, or from a parent that the broker may no longer enter.
+ */
 static void
 look_up_data_dir(struct location *location)
 {
 	const struct worker *worker = location->worker;
 	struct stat used, named;
 
-	if (fstat(worker->data_fd, &used) != 0 || stat(worker->data_dir, &named) != 0 || used.st_dev != named.st_dev ||
-	    used.st_ino != named.st_ino)
+	if (fstat(worker->data_fd, &used) != 0 || stat(worker->data_dir, &named) != 0)
 		location->found = BOARD_DATA_MOVED;
+	else if (used.st_dev != named.st_dev || used.st_ino != named.st_ino)
+		location->found = BOARD_DATA_REPLACED;
 	else if (!lockfile_is_in(MESSAGE_LOCK_FD, worker->data_fd))
 		location->found = BOARD_DATA_UNLOCKED;
 	else
 		location->found = BOARD_DATA_IN_PLACE;
 }
 
+void
+location_load_data_dir(struct worker *worker)
+{
+	worker->is_data_dir_replaced = board_get(&worker->boards[0].worker->data_dir) == BOARD_DATA_REPLACED;
+}
+
 static void
 report_data_dir(const struct location *location)
 {
-	const struct worker *worker = location->worker;
+	struct worker *worker = location->worker;
 
 	if (board_get(&worker->counters->data_dir) == location->found)
 		return;
 	if (location->found == BOARD_DATA_MOVED)
-		log_error("%s no longer names the data directory in use (moved, mounted over or unreachable). Records still go to "
-		    "the original directory; put it back before the next start", worker->data_dir);
+		log_error("%s no longer names the data directory in use (moved or unreachable). Records still go to the original "
+		    "directory; put it back before the next start", worker->data_dir);
+	else if (location->found == BOARD_DATA_REPLACED)
+		log_error("%s no longer names the data directory in use, but another one. All partitions refuse writes until the "
+		    "original is back. Undo the mount or the change of a link. If the original has a new name, run: "
+		    "mv -T --backup=numbered NEW_NAME '%s'. A restart instead gives up the records that the other directory lacks",
+		    worker->data_dir, worker->quoted_data_dir);
 	else if (location->found == BOARD_DATA_UNLOCKED)
 		log_error("%s/lock was removed or replaced, so a second broker could start there; restart this broker",
 		    worker->data_dir);
 	else
 		log_info("%s names the locked data directory again", worker->data_dir);
 	board_set(&worker->counters->data_dir, location->found);
+	location_load_data_dir(worker);
 }
 
 /* ---- The logs ---- */
@@ -172,6 +189,7 @@ finish_check(struct job *job)
 void
 location_check(struct location *location, struct worker *worker)
 {
+	location_load_data_dir(worker);
 	if (location->worker != nullptr)
 		return;
 	choose_logs(location, worker);

@@ -81,6 +81,8 @@ encode_batch(uint8_t *to, struct lane *lane, const struct codec_request *request
 static enum codec_error
 find_obstacle(const struct lane *lane, const struct codec_request *request)
 {
+	if (lane->worker->is_data_dir_replaced)
+		return CODEC_STORAGE_FAILURE;
 	if (!request->conditional)
 		return lane->log == NULL ? CODEC_STORAGE_FAILURE : CODEC_NONE;
 	if (!lane_writable(lane))
