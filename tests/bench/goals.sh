@@ -44,8 +44,8 @@
 . "$(dirname "$0")/sustained.sh"
 # shellcheck source=tests/bench/tool.sh
 . "$(dirname "$0")/tool.sh"
-# shellcheck source=tests/links/link.sh
-. "$(dirname "$0")/../links/link.sh"
+# shellcheck source=tests/blackbox/links/link.sh
+. "$(dirname "$0")/../blackbox/links/link.sh"
 
 row_P1() {
 	alternate_builds "bare: probe bare-write $ms 100 100 0" 'broker: fresh 1 raw produce' \

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # load_postgres.py beside COPY from memory, and relay_postgres.py beside its SQL alone. goals.sh sources this file.
 # shellcheck disable=SC2154,SC2034,SC2317 # method.sh and broker.sh share the variables, and run_rows calls the functions
-# shellcheck source=tests/postgres/server.sh
-. "$(dirname "$0")/../postgres/server.sh"
+# shellcheck source=tests/manual/postgres/server.sh
+. "$(dirname "$0")/../manual/postgres/server.sh"
 
 loader_top=$(realpath "$(dirname "$0")/../..")
 

@@ -7,8 +7,8 @@ set -u
 export LC_ALL=C
 # shellcheck source=tests/kit/cgroup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../kit/cgroup.sh"
-# shellcheck source=tests/slowdisk/disk.sh
-. "$(dirname "${BASH_SOURCE[0]}")/../slowdisk/disk.sh"
+# shellcheck source=tests/faults/slowdisk/disk.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../faults/slowdisk/disk.sh"
 
 rounds=${BENCH_ROUNDS:-5}
 seconds=${BENCH_SECONDS:-3}

@@ -1,4 +1,4 @@
-# What loggateway does over HTTP. blackbox/test_gateway_life.c tests its supervision, and reports a build without it as a skip.
+# What loggateway does over HTTP. blackbox/workers has its supervision, and reports a build without it as a skip.
 if HAVE_GATEWAY
 test_scripts += %D%/hosts.sh %D%/lag.sh %D%/periods.sh %D%/repaired.sh %D%/summary.sh tests/libraries/sample.sh
 test_scripts += %D%/followers.sh %D%/stuck.sh

@@ -1,5 +1,5 @@
 #!/bin/bash
-# The status remembers a follower that has died. tests/unit/test_consumers.c has the limits, and tests/page the banner.
+# The status remembers a follower that has died. tests/unit/test_consumers.c has the limits, and tests/blackbox/page the banner.
 #
 # shellcheck disable=SC2317 # check and await call the functions
 set -u

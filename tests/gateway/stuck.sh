@@ -1,5 +1,5 @@
 #!/bin/bash
-# The status names a follower that stands still. tests/unit/test_stuck.c has the limits, and tests/page the banner.
+# The status names a follower that stands still. tests/unit/test_stuck.c has the limits, and tests/blackbox/page the banner.
 #
 # shellcheck disable=SC2317,SC2016 # check and await call the functions; "$" in single quotes is for the commands
 set -u

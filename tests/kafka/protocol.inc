@@ -7,5 +7,5 @@ endif
 
 # Builds what protocol.sh needs, without the rest of the suite.
 kafka-protocol-programs: all
-	$(MAKE) %D%/mock %D%/logbroker-kafka %D%/protocol_topics tests/blackbox/conformance tests/faults/wallclock.so \
-	    $$(awk '/^(mock|real) / && !seen[$$2]++ { print "tests/blackbox/test_" $$2 }' $(srcdir)/%D%/protocol.list)
+	$(MAKE) %D%/mock %D%/logbroker-kafka %D%/protocol_topics tests/blackbox/protocol/conformance tests/faults/wallclock.so \
+	    $$(awk '/^(mock|real) / && !seen[$$2]++ { print "tests/" $$2 }' $(srcdir)/%D%/protocol.list)

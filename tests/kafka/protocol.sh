@@ -14,7 +14,7 @@ export LOGBROKER_BUILD=$build LOGBROKER_TEST_SERVE=$here/protocol_serve.sh PROTO
 # run_test PROGRAM TEST: also fails if the program has no such test. Only `finish` prints sums.
 run_test() {
 	local output
-	if output=$(LOGBROKER_TEST_ONLY=$2 CK_VERBOSITY=normal "$build/tests/blackbox/test_$1" 2>&1) &&
+	if output=$(LOGBROKER_TEST_ONLY=$2 CK_VERBOSITY=normal "$build/tests/$1" 2>&1) &&
 	    [[ $output == *'100%: Checks: '[1-9]* ]]; then
 		sed -n '/^SKIPPED /p' <<<"$output"
 	else
@@ -24,8 +24,8 @@ run_test() {
 }
 
 each_test_of_the_protocol_has_a_row() {
-	diff <(sed -n 's/^START_TEST(\(.*\))$/\1/p' "$here"/../blackbox/test_{protocol,conformance,closing}.c | sort) \
-	    <(awk '$1 != "#" && $2 ~ /^(protocol|conformance|closing)$/ { print $3 }' "$here/protocol.list" | sort)
+	diff <(sed -n 's/^START_TEST(\(.*\))$/\1/p' "$here"/../blackbox/protocol/test_{protocol,conformance,closing}.c | sort) \
+	    <(awk '$1 != "#" && $2 ~ /test_(protocol|conformance|closing)$/ { print $3 }' "$here/protocol.list" | sort)
 }
 
 check each_test_of_the_protocol_has_a_row

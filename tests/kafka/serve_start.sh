@@ -5,7 +5,7 @@
 # shellcheck source=tests/kafka/mock.sh
 . "$(dirname "$0")/mock.sh"
 
-shipper_mocks=$(realpath "$(dirname "$0")/../blackbox/shipper")
+shipper_mocks=$(realpath "$(dirname "$0")/../tool/shipper")
 
 # prepare TOPICS [KAFKA_SETTING...]: Kafka has topic t, and data_dir has topic old.
 prepare() {

@@ -78,8 +78,7 @@ admin_stall_environment(void)
 {
 	static char preload[BROKER_PATH_BYTES + 32];
 	static const char *const environment[] = { preload, NULL };
-	const char *self = procs_self();
 
-	snprintf(preload, sizeof(preload), "LD_PRELOAD=%.*s/../faults/stall.so", (int)(strrchr(self, '/') - self), self);
+	snprintf(preload, sizeof(preload), "LD_PRELOAD=%s/stall.so", procs_faults_folder());
 	return environment;
 }

@@ -108,7 +108,7 @@ look_upwards(const char *name, char *path, size_t size)
 	if (length < 0)
 		return false;
 	directory[length] = '\0';
-	for (int level = 0; level < 4; level++) {
+	for (int level = 0; level < 5; level++) {
 		char *slash = strrchr(directory, '/');
 
 		if (slash == NULL)

@@ -81,12 +81,10 @@ void
 clockhold_preload(void)
 {
 	char library[BROKER_PATH_BYTES + 32];
-	const char *self;
 
 	if (shared == NULL)
 		return;
-	self = procs_self();
-	snprintf(library, sizeof(library), "%.*s/../faults/wallclock.so", (int)(strrchr(self, '/') - self), self);
+	snprintf(library, sizeof(library), "%s/wallclock.so", procs_faults_folder());
 	append_to_variable("LD_PRELOAD", library);
 	append_to_variable("ASAN_OPTIONS", "verify_asan_link_order=0");
 }

@@ -7,7 +7,7 @@ from kit.manual import File, Session
 from kit.table import Row
 
 PAGE = "loggateway.8"
-UNPACK = 'bash "$TOP/tests/clients/unpack.sh"'
+UNPACK = 'bash "$TOP/tests/gateway/clients/unpack.sh"'
 UNPACKED = '"$TOP"/build/clients/debian/usr'
 NGINX_CONF = """daemon off; master_process off; user root; pid nginx.pid; error_log stderr;
 events {}

@@ -102,6 +102,18 @@ procs_self(void)
 	return path;
 }
 
+const char *
+procs_faults_folder(void)
+{
+	static char path[BROKER_PATH_BYTES];
+	const char *self = procs_self(), *tests = self;
+
+	for (const char *at = self; (at = strstr(at, "/tests/")) != NULL; at++)
+		tests = at;
+	snprintf(path, sizeof path, "%.*s/tests/faults", (int)(tests - self), self);
+	return path;
+}
+
 /* ---- brokers in special circumstances ------------------------------------------------------------------------ */
 
 bool

@@ -18,6 +18,8 @@
 int procs_run(const char *const *argv, char **text, int deadline_ms);
 /* This test program's own path: as a wrapper it puts the process in some state and executes the rest of its arguments. */
 const char *procs_self(void);
+/* The folder tests/faults of this test program's own build, which LOGBROKER_BUILD need not be. */
+const char *procs_faults_folder(void);
 
 /* ---- brokers in special circumstances ------------------------------------------------------------------------ */
 

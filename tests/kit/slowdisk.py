@@ -16,7 +16,7 @@ MKFS_OPTIONS = {
 
 
 class Disk:
-    """A new file system with its default mount options on ./disk. Its device is slowdisk/disk.c, with a write cache."""
+    """A new file system with its default mount options on ./disk. Its device is faults/slowdisk/disk.c, with a write cache."""
 
     def __init__(self, program: Path, file_system: str) -> None:
         self.file_system = file_system

@@ -1,4 +1,4 @@
-"""Rules 58 and 25, for the appends of a consumer's function. ../pipelines has the long outages."""
+"""Rules 58 and 25, for the appends of a consumer's function. pipelines/ has the long outages."""
 
 import re
 

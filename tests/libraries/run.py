@@ -26,7 +26,7 @@ The drivers use this Python, and go and node from PATH. --keep keeps the directo
 
 kit/drivers.py shows how a row calls a library, and kit/consumers.py how it runs a consumer.
 
-As in tests/examples, each case has its own network, mount and process namespaces.
+As in tests/manual/examples, each case has its own network, mount and process namespaces.
 """
 
 import argparse

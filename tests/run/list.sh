@@ -12,8 +12,8 @@ declare -A sources_of=(
 	[covered]='worker/storage/*.c worker/recovery/*.c worker/requests/*.c'
 )
 # Only these reach some functions of worker/requests.
-sources_of[covering]+=$(printf ' tests/blackbox/test_%s.c' access journal_life protocol read_dated retention_broker shortage trim)
-sources_of[covering]+=' tests/blackbox/trim.sh'
+sources_of[covering]+=$(printf ' %s' tests/blackbox/protocol/test_{access,protocol}.c tests/tool/test_read_dated.c \
+    tests/blackbox/storage/{test_journal_life.c,test_retention_broker.c,test_shortage.c,test_trim.c,trim.sh})
 
 fail() {
 	echo "error: $*" >&2

@@ -81,7 +81,7 @@ follow_check() {
 run_check() {
 	local directory=build/$1 tests test status before=$failed
 	read -ra tests < <(make -s -C "$directory" "list-$3")
-	rm -f "$directory"/tests/*/*.{log,trs}
+	rm -f "$directory"/tests/{*,*/*}/*.{log,trs}
 	announce "0 of ${#tests[@]} programs"
 	make -C "$directory" -k check AM_MAKEFLAGS="-k -j$2" TESTS="${tests[*]}" "${@:4}" \
 	    TESTS_ENVIRONMENT="$PWD/tests/run/timed.sh $logs/times \$(*F)" 2>&1 </dev/null |

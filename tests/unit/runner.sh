@@ -37,7 +37,7 @@ a_wrong_exception_fails() {
 
 each_costly_test_exists() {
 	grep -v '^#' "$top/tests/run/costly" | xargs -n 1 | sort >listed
-	grep -howFf listed "$top"/tests/*/*.{c,sh} | sort -u | diff listed -
+	grep -howFf listed -r --include '*.c' --include '*.sh' "$top/tests" | sort -u | diff listed -
 }
 
 # finish_with_skips PART: prints the end of a part in CI, after a failure and three skips.
@@ -86,8 +86,8 @@ run_faked() {
 	echo "${runtimes:-:}" | install /dev/stdin tests/kit/runtimes.sh
 	sed 's|/etc/os-release|os-release|' "$top/runtests" >runtests
 	echo VERSION_CODENAME=bookworm >os-release
-	printf '%s() { :; }\n' need_{linux,plain_path,packages,tools} uses_dpkg >tests/packages.sh
-	echo 'choose_compiler() { CC=cc compiler_package=; }' >>tests/packages.sh
+	printf '%s() { :; }\n' need_{linux,plain_path,packages,tools} uses_dpkg >tests/run/packages.sh
+	echo 'choose_compiler() { CC=cc compiler_package=; }' >>tests/run/packages.sh
 	echo '#!/bin/sh' >bin/autoreconf
 	cat >tests/run/part.sh <<-EOF
 		#!/bin/bash

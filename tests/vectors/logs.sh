@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The logs of the stored-data vectors. Sourced by each format's make.sh, which writes them, and by blackbox/old_data.sh.
+# The logs of the stored-data vectors. Sourced by each format's make.sh, which writes them, and by install/earlier/old_data.sh.
 
 vectors=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 names=({file,mapped}_{crc32c,plain}_{all,retention})

@@ -28,7 +28,7 @@ enum { COMMAND_WORDS = sizeof(command) / sizeof(command[0]), ARGUMENTS_MAX = 12,
 
 /*
  * These variables would change what rclone prints, which files it takes or writes, or its status. Each name follows "RCLONE_".
- * tests/continuous/store_rows.py tries a variable for each of rclone's flags.
+ * tests/backup/continuous/store_rows.py tries a variable for each of rclone's flags.
  */
 static const char *const hidden_variables[] = {
 	"PROGRESS*", "STATS*", "LOG_*", "SYSLOG*", "USE_JSON_LOG", "VERBOSE", "QUIET", "DUMP*", "COLOR",

@@ -6,7 +6,8 @@
 set -u
 here=$(dirname "$0")
 if [ "${1:-}" != --in-namespace ]; then
-	hash curl ip nft openssl python3 unshare && bash "$here/../../clients/unpack.sh" && exec unshare -rn "$0" --in-namespace
+	hash curl ip nft openssl python3 unshare && bash "$here/../../gateway/clients/unpack.sh" &&
+	    exec unshare -rn "$0" --in-namespace
 	exit 1
 fi
 # shellcheck source=tests/kit/shell.sh

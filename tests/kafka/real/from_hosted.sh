@@ -4,8 +4,8 @@
 # shellcheck disable=SC2317 # check and move call the functions
 # shellcheck source=tests/kafka/real/kit.sh
 . "$(dirname "$0")/kit.sh"
-# shellcheck source=tests/from_kafka/kit.sh
-. "$(dirname "$0")/../../from_kafka/kit.sh"
+# shellcheck source=tests/kafka/from_kafka/kit.sh
+. "$(dirname "$0")/../from_kafka/kit.sh"
 
 # begin TOPIC
 begin() {

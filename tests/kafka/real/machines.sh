@@ -9,7 +9,7 @@ top=${here%/tests/kafka/real}
 if [ "${1:-}" != --in-namespace ]; then
 	# shellcheck source=tests/kit/kafka.sh
 	. "$top/tests/kit/kafka.sh"
-	hash curl go ip node openssl python3 ss unshare && kafka_fetch && bash "$top/tests/clients/unpack.sh" &&
+	hash curl go ip node openssl python3 ss unshare && kafka_fetch && bash "$top/tests/gateway/clients/unpack.sh" &&
 	    exec unshare -rn "$0" --in-namespace
 	exit 1
 fi

@@ -4,8 +4,8 @@
 # shellcheck disable=SC2317 # check and await call the functions
 # shellcheck source=tests/kafka/real/kit.sh
 . "$(dirname "$0")/kit.sh"
-# shellcheck source=tests/postgres/server.sh
-. "$(dirname "$0")/../../postgres/server.sh"
+# shellcheck source=tests/manual/postgres/server.sh
+. "$(dirname "$0")/../../manual/postgres/server.sh"
 top=$(realpath "$(dirname "$0")/../../..")
 
 restart_serve() {

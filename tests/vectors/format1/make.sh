@@ -1,5 +1,5 @@
 #!/bin/bash
-# Makes stopped.tar.gz and killed.tar.gz: data directories of the first release, which tests/blackbox/old_data.sh opens.
+# Makes stopped.tar.gz and killed.tar.gz: data directories of the first release, which tests/install/earlier/old_data.sh opens.
 # They are archives because the clean-stop marker refers to modification times, which git does not keep.
 #
 #   LOGBROKER_BUILD=/path/to/a/build/of/COMMIT tests/vectors/format1/make.sh COMMIT

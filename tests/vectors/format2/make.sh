@@ -1,5 +1,5 @@
 #!/bin/bash
-# Makes the archives of data format 2, which tests/blackbox/old_data.sh opens. Needs the package faketime.
+# Makes the archives of data format 2, which tests/install/earlier/old_data.sh opens. Needs the package faketime.
 # Run it on two processors, if necessary with taskset.
 #
 #   LOGBROKER_BUILD=/path/to/a/build/of/COMMIT tests/vectors/format2/make.sh COMMIT

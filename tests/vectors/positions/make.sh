@@ -1,5 +1,5 @@
 #!/bin/bash
-# Makes COMMIT.tar.gz: what the libraries of a release since 1.3.0 have saved. tests/blackbox/old_data.sh opens it.
+# Makes COMMIT.tar.gz: what the libraries of a release since 1.3.0 have saved. tests/install/earlier/old_data.sh opens it.
 # Needs the git history, Python, Go and Node.js. A follower stores the gateway's text, so use the build of that release.
 # The archives up to 1.13.0 are from the build of 1.13.0, because that text has not changed since 1.1.0.
 #

@@ -1,0 +1,3 @@
+# The installation, and builds for other systems.
+test_scripts += %D%/version.sh
+EXTRA_DIST += %D%/narrow.sh

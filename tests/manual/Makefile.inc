@@ -1,0 +1,2 @@
+# The manual against the programs.
+suites += %D%/test_manual

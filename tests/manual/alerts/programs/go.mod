@@ -1,0 +1,7 @@
+module consumer
+
+go 1.27
+
+require logbroker v1.3.0
+
+replace logbroker => ../../../../client/go
