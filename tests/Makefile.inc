@@ -22,7 +22,7 @@ sanitized_tests = %D%/faults/test_powercut %D%/install/earlier/old_data.sh %D%/l
 	$(everyday_tests)
 # These scripts install, or check the sources.
 tree_scripts = %D%/install/install.sh %D%/libraries/c/library.sh %D%/manual/manual.sh %D%/manual/markdown.sh \
-	%D%/install/other_systems.sh %D%/unit/headers.sh %D%/unit/layers.sh %D%/unit/runner.sh
+	%D%/install/other_systems.sh %D%/unit/headers.sh %D%/unit/layers.sh %D%/unit/paths.sh %D%/unit/runner.sh
 
 EXTRA_DIST += $(tree_scripts) $(test_scripts) %D%/README %D%/coverage.sh %D%/lint.sh %D%/lint-exempt %D%/releases
 EXTRA_DIST += %D%/manual/markdown.py %D%/install/earlier/old_data.sh

@@ -24,7 +24,7 @@ fi
 . "$top/tests/manual/alerts/manual.sh"
 PATH=$PATH:/usr/sbin:${XDG_CACHE_HOME:-$HOME/.cache}/logbroker
 programs=$top/tests/manual/alerts/programs
-go_consumer=$build/tests/manual/alerts/consumer
+go_consumer=$build/alerts-consumer
 url=http://127.0.0.1:9094/topics
 libraries=(go node python)
 batch=100	# the records that a library's consumer requests at once

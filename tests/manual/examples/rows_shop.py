@@ -257,7 +257,7 @@ FILES = {
     "curl": Commands(PAGE, "curl --retry"),
     "seek": Commands(PAGE, "logbroker seek"),
 }
-INSTALL_FLASK = """bash -c '. "$0"; install_once python "$here/requirements.txt"' "$TOP/tests/gateway/clients/common.sh" """
+INSTALL_FLASK = """bash -c '. "$0"; install_once python "${0%/*}/requirements.txt"' "$TOP/tests/gateway/clients/common.sh" """
 COMPILE_DISK = '${CC:-gcc} -std=c23 -D_GNU_SOURCE -O2 -o caching-disk "$TOP/tests/faults/slowdisk/disk.c"'
 
 

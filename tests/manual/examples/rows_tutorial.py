@@ -51,7 +51,7 @@ BUILD_COPIER = """printf 'module example.com/shop\\ngo 1.27\\n' >go.mod
 mkdir -p internal/logbroker
 cp "$TOP"/client/go/*.go internal/logbroker
 go build -trimpath -buildvcs=false -o example"""
-INSTALL_PANDAS = """bash -c '. "$0"; install_once pandas "$here/pandas.txt"' "$TOP/tests/gateway/clients/common.sh" """
+INSTALL_PANDAS = """bash -c '. "$0"; install_once pandas "${0%/*}/pandas.txt"' "$TOP/tests/gateway/clients/common.sh" """
 CUT = ENDS.saying("IncompleteRead|ConnectionResetError")
 BAD_ORDERS = {
     b"no JSON": "JSONDecodeError",
