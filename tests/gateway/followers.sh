@@ -66,7 +66,8 @@ end_follower() {
 
 # expect_gone NAME LAG
 expect_gone() {
-	await shows status "^NOTICE +follower $1 has been gone for .*, with $2 unread records? in t$"
+	await shows status "^NOTICE +follower $1 is gone and has been silent for .*, with $2 unread records? in t$"
+	grep -q '^NOTICE  *gone followers: .* check whether each still runs, and read its log' page.err
 	await shows status.json "\"gone_followers\":\[\{\"topic\":\"t\",\"reader\":\"$1\",\"lag\":$2,"
 	await shows metrics "^logbroker_gone_follower_lag_records\{topic=\"t\",reader=\"$1\"\} $2$"
 	logbroker clients --summary | grep -E "^t +$2 +0 of 1 .* $1 \(gone\)$" >/dev/null
@@ -210,7 +211,7 @@ without_show_readers_the_pages_name_only_the_topic() {
 	logbroker produce t <<<one
 	await shows metrics '^logbroker_gone_followers 2$'
 	[ "$(grep '^logbroker_gone_follower_lag' page.err)" = 'logbroker_gone_follower_lag_records{topic="t",reader=""} 1' ]
-	shows status 'a follower has been gone for .* in t$'
+	shows status 'a follower is gone and has been silent for .* in t$'
 	page '{metrics,status,status.json,history.json}' >page.err
 	has_status 1 grep -q secret page.err
 	stop_broker

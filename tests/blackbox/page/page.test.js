@@ -242,7 +242,8 @@ describe("the live page", { concurrency: 6 }, () => {
 		await awaitReader(broker, "mailer", (row) => row === undefined, 61);
 		await withPage(broker.url, {}, async (page) => {
 			const seeLag = (records) => see(page, "#sentence",
-				new RegExp(`^Serving, but follower mailer has been gone for .*, with ${records} in orders\\.$`));
+				new RegExp("^Serving, but follower mailer is gone and has been silent for .*, " +
+					`with ${records} in orders\\.$`));
 			await see(page, "#health.good", "Healthy");
 			await broker.produce("orders", 0, 1);
 			await seeLag("1 unread record");
@@ -252,7 +253,7 @@ describe("the live page", { concurrency: 6 }, () => {
 			await broker.restartWithFakeClocks();
 			await broker.produce("orders", 1, 4000);
 			await seeLag("4,003 unread records");
-			await see(page, "#advice", "logbroker clients --forget NAME");
+			await see(page, "#advice", /check whether it still runs.*logbroker clients --forget NAME/);
 			await see(page, FIRST_CONSUMER, /^mailergoneorders4,003/);
 			await see(page, `${FIRST_CONSUMER} .warning`, "gone");
 			await takeScreenshot(page, "gone-follower");
@@ -288,14 +289,15 @@ describe("the live page", { concurrency: 6 }, () => {
 			names.map((name, i) => `orders 0 ${name} ${i} ${Math.round(Date.now() / 1000) - 7200}\n`).join(""));
 		await broker.start();
 		await withPage(broker.url, PHONE, async (page) => {
-			await see(page, "#sentence", "a follower has been gone for 2 hours, with 10 unread records in orders");
+			await see(page, "#sentence",
+				"a follower is gone and has been silent for 2 hours, with 10 unread records in orders");
 			await see(page, FIRST_TOPIC, /^ordersfollower gone/);
 			assert.doesNotMatch(await page.content(), /bold/);
 			await broker.stop();
 			broker.setting = "show_readers = yes";
 			await broker.start();
-			await see(page, "#sentence", `follower ${names[0]} has been gone`);
-			await see(page, "#details", /follower e has been gone[^f]*for[^f]*7 followers are gone in all$/);
+			await see(page, "#sentence", `follower ${names[0]} is gone`);
+			await see(page, "#details", /follower e is gone[^f]*for[^f]*7 followers are gone in all$/);
 			await takeScreenshot(page, "gone-followers-phone");
 		});
 	});

@@ -125,7 +125,7 @@ describe("the live page and followers that stand still", { concurrency: 6 }, () 
 		await broker.passTime(240);
 		await checkBothWidths(broker, "stuck-unnamed", async (page) => {
 			await seeStuck(page, "a follower has not moved for \\d+ minutes, with 40");
-			await see(page, "#details", "a follower has been gone");
+			await see(page, "#details", "a follower is gone");
 			assert.doesNotMatch(await page.content(), /billing/);
 		});
 	});
