@@ -20,6 +20,7 @@ groups:
   #
   # Hung: a process has not asked for records for five minutes, which is 120 seconds plus the delay. Waiting for the records of a
   # quiet topic is not idle time, but handling a batch and lingering are. If either can take five minutes, raise the delay.
+  # "logbroker follow --checkpoint" is also idle in one partition while it reads a backlog in another.
   #
   # Absent: the consumer has not read some or all partitions for four minutes, as when one share has died.
   # If it is meant to read only two partitions, write "== 2" in place of the two lines that begin with "==" and "count".

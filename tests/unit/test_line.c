@@ -51,6 +51,8 @@ static const struct {
 	{ "a <<END\nit's\nEND\nb | c", false, true, false },
 	{ "a <<END\nit's\nEND\nb | c 'd e'", false, true, false },
 	{ "a <<END\nit's\nEND\nb", false, false, false },
+	/* Users have copied this from "Rotating the output" in logbroker(1). With pipefail, it fails after each rotation. */
+	{ "end=\"$(tail -c 1 $f 2>/dev/null | head -c 1 | cat -v)\"", false, false, false },
 	{ "set -o pipefail; a \"$(tr -d '\"')\" | b", false, false, true },
 };
 

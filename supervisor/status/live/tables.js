@@ -57,7 +57,8 @@ const CONSUMER_COLUMNS = [
 	{ title: "Reads", hint: "A stopped process counts for another minute",
 		key: (row) => row.partitions / row.topic_partitions,
 		cell: (row) => describeShare(row.partitions, row.topic_partitions) },
-	{ title: "Idle", hint: "Longest time since one of its processes asked or waited for records",
+	{ title: "Idle", hint: "Longest time since one of its processes asked or waited for records; " +
+		"with --checkpoint, since its position moved in a partition",
 		key: (row) => row.idle_seconds, cell: (row) => format.duration(row.idle_seconds) },
 ];
 
