@@ -78,7 +78,7 @@ a_full_destination_keeps_the_previous_backup() {
 	find b | sort | diff - before
 	tool restore b r
 	copied 0 3 300
-	mount -o remount,size=4m b
+	mount -t tmpfs -o remount,size=4m none b
 	logbroker backup b >out
 	logbroker restore b b/r >out
 	grep -q 'end 20003,' out
