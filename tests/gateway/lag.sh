@@ -137,13 +137,6 @@ a_position_of_another_log_is_marked_as_incomplete() {
 	stop_broker
 }
 
-# A worker that finds a shorter log than its predecessor has published keeps the partition closed, with its offsets.
-close_partition() {
-	rm "data/$1"/*.log
-	pgrep -P "$broker" | xargs kill -KILL
-	await eval "logbroker topics -o jsonl 2>report.err | grep -q '\"status\":\"closed\"'"
-}
-
 # Each row is the query of a follower that begins while the partition is closed, and its position and lag afterwards.
 late_starts='offset=-1 0+7
 offset=now 4+3
@@ -177,7 +170,7 @@ a_place_without_an_offset_is_where_the_gateway_starts() {
 		lags_are "0+0 $expected" "$query" t
 		[ "$(get t "offset=$(<"$query")" | wc -l)" -eq "${expected#*+}" ]
 	done <<<"$late_starts"
-	close_partition t-1
+	close_running_partition t-1
 	reports_only 0 STORAGE_FAILURE offset=now t
 	lags_are '0+0 0+7' offset=-1 t
 	stop_broker

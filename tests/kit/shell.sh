@@ -93,6 +93,17 @@ signal_broker() {
 	kill "-$1" "$broker" "${workers[@]}" 2>/dev/null || :
 }
 
+# close_running_partition NAME: removes its segments and kills the broker's children. They are frozen first, or a worker could
+# notice the removal, and fail the partition instead.
+close_running_partition() {
+	local children
+	read -ra children <"/proc/$broker/task/$broker/children" || :
+	kill -STOP "${children[@]}"
+	rm "data/$1"/*.log
+	kill -KILL "${children[@]}"
+	await eval "logbroker topics -o jsonl 2>report.err | grep -q '\"status\":\"closed\"'"
+}
+
 stop_broker() {
 	signal_broker TERM
 	wait "$broker"

@@ -197,14 +197,9 @@ a_reader_says_why_it_gets_no_times() {
 	stop_broker
 }
 
-# A worker that finds a shorter log than its predecessor has published keeps the partition closed.
 a_closed_partition_omits_only_its_times() {
-	local workers
 	start_with_history
-	mapfile -t workers < <(pgrep -P "$broker")
-	rm data/t-0/*.log
-	kill -KILL "${workers[@]}"
-	await eval "logbroker topics -o jsonl 2>report.err | grep -q '\"status\":\"closed\"'"
+	close_running_partition t-0
 	save job t 2 1 0 0
 	logbroker topics -o prometheus --checkpoint job >metrics 2>report.err
 	[ "$(list_series lag_records)" = 't/0 t/1 t/2 t/3' ]
