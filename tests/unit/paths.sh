@@ -2,7 +2,7 @@
 # Checks that each path into the tree exists, in the tests and in the documents for developers. The gate runs few of the long parts,
 # so a stale path could otherwise hide there.
 #
-# shellcheck disable=SC2317 # check calls the functions
+# shellcheck disable=SC2317,SC2016 # check calls the functions; "$" in single quotes is for grep
 set -u
 # shellcheck source=tests/kit/shell.sh
 . "$(dirname "$0")/../kit/shell.sh"

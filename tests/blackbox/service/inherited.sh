@@ -1,5 +1,5 @@
 #!/bin/bash
-# The supervisor keeps no descriptor that it inherits.
+# The programs keep no descriptor that they inherit, and no low soft limit on descriptors.
 #
 # shellcheck disable=SC2317 # check calls the functions
 set -u
@@ -24,5 +24,20 @@ the_supervisor_closes_inherited_descriptors() {
 	stop_broker
 }
 
+has_hard_limit() {
+	[ "$(prlimit --pid "$1" --nofile --noheadings --raw --output SOFT)" = "$(ulimit -H -n)" ]
+}
+
+the_broker_and_a_follower_raise_a_low_soft_limit() {
+	ulimit -S -n 200
+	start_broker
+	has_hard_limit "$broker"
+	logbroker follow t >out 2>follow.err &
+	await has_hard_limit $!
+	kill $!
+	stop_broker
+}
+
 check the_supervisor_closes_inherited_descriptors
+check the_broker_and_a_follower_raise_a_low_soft_limit
 finish
