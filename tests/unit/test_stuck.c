@@ -2,6 +2,7 @@
 #include "supervisor/status/stuck.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -25,7 +26,7 @@ static const struct pages_worker worker = { .board = &board };
 static struct gone gone;
 static struct pages_view view = { .topics = &topics, .workers = &worker, .gone = &gone };
 static int64_t positions[PARTITIONS];
-static struct reader whole = { .kind = ROSTER_ENDLESS, .stride = 1 };
+static struct reader whole;
 static int sockets[2], now_s;
 
 static void
@@ -38,6 +39,9 @@ set_time(int seconds)
 static void
 set_up(void)
 {
+	gone = (struct gone){};
+	whole = (struct reader){ .kind = ROSTER_ENDLESS, .stride = 1 };
+	memset(positions, 0, sizeof(positions));
 	set_time(0);
 	ck_assert_int_eq(topics_init(&topics, 1), 0);
 	ck_assert_int_eq(topics_add(&topics, &(struct topic){ .name = "t", .partition_count = PARTITIONS }), 0);
@@ -50,6 +54,7 @@ set_up(void)
 static void
 tear_down(void)
 {
+	roster_expire(INT64_MAX);
 	gone_free(&gone);
 	topics_free(&topics);
 	close(sockets[0]);

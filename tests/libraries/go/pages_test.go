@@ -247,7 +247,7 @@ func TestAnEarlyRequestEndsWithTheRunAndSavesNothing(t *testing.T) {
 				return result
 			})
 			same(t, "the result", err, result)
-			same(t, "running requests", countCalls("(*conn).exchange"), 0)
+			same(t, "running requests", countCalls("(*conn).exchange("), 0)
 		})
 		same(t, "the save", saved(directory), wanted)
 	}
