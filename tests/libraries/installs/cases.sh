@@ -13,9 +13,9 @@ tools=$scratch/tools
 shared=/usr/share/logbroker
 system_python=$(python3 -c 'import sys; print(sys.executable)')
 declare -A cases_of=(
-	[python]='git wheel folder test types older own'
-	[node]='git esm commonjs bundle folder test types runtime older own'
-	[go]='git upgrade workspace folder test older own'
+	[python]='git wheel folder package types older own'
+	[node]='git commonjs bundle folder package types runtime older own'
+	[go]='git upgrade workspace folder package older own'
 	[bun]=runtime
 	[deno]=runtime
 )
@@ -26,13 +26,16 @@ mount_folders() {
 	    mount -t overlay -o "ro,lowerdir=$scratch/package/usr/share:/usr/share" none /usr/share
 }
 
+# start_broker PORT GATEWAY_PORT TOPIC...: its data is in this directory.
 start_broker() {
-	printf '%s\n' '[broker]' "data_dir = $scratch/data" 'listen = 127.0.0.1:9092' 'control = off' 'http = off' 'workers = 1' \
-	    '[gateway]' 'listen = 127.0.0.1:9094' '[topics]' 'events = 2' >broker.ini
-	ip link set lo up || return
+	printf '%s\n' '[broker]' "data_dir = $PWD/data" "listen = 127.0.0.1:$1" 'control = off' 'http = off' 'workers = 1' \
+	    '[gateway]' "listen = 127.0.0.1:$2" '[topics]' >broker.ini
+	printf '%s = 2\n' "${@:3}" >>broker.ini
+	rm -f broker.err
 	"$build/logsupervisor" -f broker.ini 2>broker.err &
+	broker=$!
 	until grep -qs '^gateway: ' broker.err; do
-		kill -0 $! || { cat broker.err; return 1; }
+		kill -0 $broker || { cat broker.err; return 1; }
 		sleep 0.1
 	done
 }
@@ -52,11 +55,44 @@ print_commands() {
 	sed -n '/^```/q; s/^    //p' "$shared/$1/README.md" | grep .
 }
 
-# print_test TEXT: the example of logbroker-libraries(3) that contains the text.
-print_test() {
-	PYTHONPATH=$top/tests "$system_python" -B -c \
-	    'import sys; from kit import manual; print(manual.Display("logbroker-libraries.3", sys.argv[1]).text(), end="")' "$1"
+# run_python CODE [ARGUMENT...]: it may import the modules that test the examples.
+run_python() {
+	PYTHONPATH=$top/tests:$top/tests/manual/examples "$system_python" -B -c "$@"
 }
+
+# print_display PAGE TEXT: the page's example that contains the text.
+print_display() {
+	run_python 'import sys; from kit import manual; print(manual.Display(*sys.argv[1:]).text(), end="")' "$@"
+}
+
+# Lets a README's pipeline use the broker and the topics of the tutorial's.
+use_orders() {
+	sed 's,localhost:9094,127.0.0.1:9194,; s,topics/events,topics/orders,; s,topics/copies,topics/invoices,'
+}
+
+# add_orders FIRST LAST: waits until each order up to LAST has its copy. A restart may repeat a copy.
+add_orders() {
+	local deadline=$((SECONDS + 120))
+	seq -f '{"id":%g,"customer":7}' "$1" "$2" | "$build/logbroker" -b 127.0.0.1:9192 produce orders
+	until "$build/logbroker" -b 127.0.0.1:9192 consume invoices | grep -oP '"id": ?\K\d+' | sort -nu | cmp -s - <(seq "$2"); do
+		kill -0 "$pipeline"
+		[ $SECONDS -lt $deadline ]
+		sleep 0.2
+	done
+}
+
+# check_pipeline COMMAND...: one process copies the orders before and after a restart of the broker.
+check_pipeline() (
+	start_broker 9192 9194 orders invoices failed
+	"$@" &
+	pipeline=$!
+	trap 'kill $pipeline $broker; wait' EXIT
+	add_orders 1 5000
+	kill "$broker"
+	wait "$broker"
+	start_broker 9192 9194 orders invoices failed
+	add_orders 5001 10000
+)
 
 # check_test COMMAND...: the manual's test passes. Its broker has run, and has removed its data.
 check_test() {
@@ -127,11 +163,19 @@ install_with_pip() {
 	print_block python python >program.py
 }
 
+check_python() {
+	check_program .venv/bin/python -W error program.py
+	print_display logbroker-tutorial.7 'def send_invoice' >pipeline.py
+	check_pipeline .venv/bin/python -W error pipeline.py
+	print_display logbroker-libraries.3 'def test_append' >test_shop.py
+	check_test .venv/bin/python -W error -c 'import test_shop; test_shop.test_append()'
+}
+
 python_git() {
 	make_repository python
 	grep -o 'logbroker @ git+[^ `]*' "$shared/python/README.md" | use_repository >requirements.txt
 	install_with_pip -r requirements.txt
-	check_program .venv/bin/python -W error program.py
+	check_python
 }
 
 python_wheel() {
@@ -146,10 +190,9 @@ python_folder() {
 	check_program as_user .venv/bin/python -W error program.py
 }
 
-python_test() {
+python_package() {
 	install_with_pip "$shared/python"
-	print_test 'def test_append' >test_shop.py
-	check_test .venv/bin/python -W error -c 'import test_shop; test_shop.test_append()'
+	check_python
 }
 
 python_types() {
@@ -180,18 +223,21 @@ install_tarball() {
 	print_block node js >events.mjs
 }
 
+check_node() {
+	check_program node events.mjs
+	print_display client/node/README.md copies | use_orders >pipeline.mjs
+	check_pipeline node pipeline.mjs
+	print_display logbroker-libraries.3 startBroker >shop.test.mjs
+	check_test node --test shop.test.mjs
+}
+
 node_git() {
 	make_repository node
 	echo '{}' >package.json
 	npm_config_offline=false npm install "$(grep -o "git+https[^']*" "$shared/node/README.md" | use_repository)"
 	rm -rf repository
 	print_block node js >events.mjs
-	check_program node events.mjs
-}
-
-node_esm() {
-	install_tarball
-	check_program node events.mjs
+	check_node
 }
 
 # CommonJS has no await at the top level, so the program becomes a function.
@@ -225,10 +271,9 @@ node_folder() {
 	check_program as_user node events.mjs
 }
 
-node_test() {
+node_package() {
 	install_tarball
-	print_test startBroker >shop.test.mjs
-	check_test node --test shop.test.mjs
+	check_node
 }
 
 node_types() {
@@ -313,17 +358,30 @@ go_folder() {
 	check_program go run .
 }
 
+# check_go PREFIX: the program imports the library as PREFIXlogbroker.
+check_go() {
+	local imports="s,example.com/shop/internal/,$1,"
+	check_program go run .
+	mkdir copier
+	print_display client/go/README.md copies | sed "$imports" >copier/copy.go
+	run_python 'import rows_tutorial; print(rows_tutorial.COPIER_IN_GO)' | sed "$imports" | use_orders >copier/main.go
+	go build -o pipeline ./copier
+	rm -r copier
+	check_pipeline ./pipeline
+	print_display logbroker-libraries.3 StartTestBroker | sed "$imports" >main_test.go
+	check_test go test
+}
+
 go_git() {
 	make_repository go
 	git clone -q "file://$PWD/repository" clone
 	install_go_module clone/client/go
-	check_program go run .
+	check_go ''
 }
 
-go_test() {
+go_package() {
 	install_go_files shop
-	print_test StartTestBroker >main_test.go
-	check_test go test
+	check_go example.com/shop/internal/
 }
 
 go_older() {
@@ -357,7 +415,7 @@ unset GOROOT GOPATH GOFLAGS GOMODCACHE NODE_PATH PYTHONPATH XDG_CACHE_HOME
 export PIP_NO_INDEX=1 PIP_FIND_LINKS=$tools/wheels PIP_DISABLE_PIP_VERSION_CHECK=1
 export npm_config_offline=true npm_config_audit=false npm_config_update_notifier=false
 export GOCACHE=$tools/cache GOPROXY=off GOTOOLCHAIN=local CC=gcc
-mount_folders && start_broker || exit 1
+mount_folders && ip link set lo up && start_broker 9092 9094 events || exit 1
 checks=0 failures=0
 for language in python node go bun deno; do
 	for case in ${cases_of[$language]}; do
