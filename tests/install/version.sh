@@ -33,6 +33,12 @@ file_installs_this_version() {
 	grep -q "apt install .*_${VERSION}_" "$srcdir/$1"
 }
 
+the_way_back_names_the_previous_release() {
+	local previous
+	previous=$(sed -n 's/^logbroker (\(.*\)) .*/\1/p' "$srcdir/debian/changelog" | sed -n 2p)
+	file_has man/logbroker-operations.7 "allow-downgrades ./*_${previous}_"
+}
+
 # file_has FILE TEXT
 file_has() {
 	grep -qF "$2" "$srcdir/$1"
@@ -52,6 +58,8 @@ check file_starts_with debian/changelog "logbroker ($VERSION) "
 check file_starts_with NEWS "logbroker $VERSION"
 check file_installs_this_version README.md
 check file_installs_this_version man/logbroker-operations.7
+check file_installs_this_version NEWS
+check the_way_back_names_the_previous_release
 check file_has client/python/pyproject.toml "version = \"$VERSION\""
 check file_has client/node/package.json "\"version\": \"$VERSION\""
 check file_has client/node/README.md "logbroker-$VERSION.tgz"
