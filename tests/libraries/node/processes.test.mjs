@@ -132,17 +132,21 @@ test("the time in which a program is frozen is not the broker's silence", { conc
 	})));
 });
 
-test("a loop that awaits only send lets its records leave, and its signal handler run", async (t) => {
-	const { url, server } = await serveGateway(t), request = once(server, "request");
-	const { child, ended } = start(t, url, `const producer = topic.producer();
-		let isStopped = false;
-		process.on("SIGTERM", () => isStopped = true);
-		for (let i = 0; i < 4000 && !isStopped; i++) {
-			await producer.send("a");
-			Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
-		}
-		console.log(isStopped);`);
-	await request;
-	child.kill("SIGTERM");
-	assert.deepEqual(await ended, { status: 0, stdout: "true\n", stderr: "" });
-});
+for (const [name, loops] of [["a loop that awaits only send lets", 1], ["two such loops on one producer let", 2]]) {
+	test(`${name} the records leave, and the signal handler run`, async (t) => {
+		const { url, server } = await serveGateway(t), request = once(server, "request");
+		const { child, ended } = start(t, url, `const producer = topic.producer();
+			let isStopped = false, count = 0;
+			process.on("SIGTERM", () => isStopped = true);
+			await Promise.all(Array.from({ length: ${loops} }, async () => {
+				while (!isStopped && count++ < 4000) {
+					await producer.send("a");
+					Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+				}
+			}));
+			console.log(isStopped && count < 4000);`);
+		await request;
+		child.kill("SIGTERM");
+		assert.deepEqual(await ended, { status: 0, stdout: "true\n", stderr: "" });
+	});
+}
