@@ -127,6 +127,24 @@ test("a forgotten send waits for room through an outage", async (t) => {
 	assert.deepEqual([scene.result, scene.isSaved(), scene.requests.at(-1)], ["ended", true, "b"]);
 });
 
+test("a send that yields to the event loop does not hide the later sends of a forgotten helper", async (t) => {
+	for (const method of ["run", "runBatches"]) {
+		const saves = [], scene = await makeScene(t, [(response) => {
+			saves.push(scene.isSaved());
+			response.writeHead(204).end();
+		}]);
+		const producer = scene.out.producer();
+		const helper = async () => {
+			await producer.send("a");
+			await producer.send("b");
+		};
+		await pass(100); // The next send yields.
+		assert.equal(await scene.start(() => void helper(), { method }), "ended");
+		await producer.close();
+		assert.deepEqual(new Set(saves), new Set([false]));
+	}
+});
+
 test("the consumer waits for a healthy second gateway", async (t) => {
 	const scene = await makeScene(t, ["ok"]), saves = [];
 	const other = await makeScene(t, [(response) => response.writeHead(204).end(void saves.push(scene.isSaved()))]);
