@@ -51,6 +51,7 @@ class Call:
     last_success = -math.inf  # the time of the last stored append
     grace: Stopwatch | None = None  # After stop, all appends that have met an error share it.
     appends: Appends | None = None
+    returned_to: object = None  # In asyncio, the consumer's task, after the function has returned.
 
     def __init__(self, owner: Owner) -> None:
         self.owner = owner

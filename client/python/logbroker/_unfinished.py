@@ -59,7 +59,7 @@ class Appends:
         self._call = call
         self._pending: set[_Append] = set()
         self._failed: list[_Append] = []
-        self._waiting: asyncio.Task[Any] | None = None  # The consumer's task, after the function has returned.
+        self._is_waiting = False  # The tasks that the function has left have had their first turns.
 
     def add(self, gateway: Gateway, begin: Callable[[], Work]) -> Work:
         append = _Append(gateway)
@@ -74,7 +74,9 @@ class Appends:
             return await begin()
         except BaseException as error:
             self._failed.append(append)
-            if self._waiting and (append.gateway.address == call.owner.gateway.address or self._is_gathered()):
+            is_left = self._is_waiting and append.gateway.address == call.owner.gateway.address
+            counts = self._is_waiting or isinstance(error, Exception)  # An earlier cancellation is the function's own.
+            if is_left or (counts and self._is_gathered()):
                 cancelled = Error(f"{append.gateway.name}: an append that the function has left unfinished was cancelled")
                 call.failure = call.failure or (error if isinstance(error, Exception) else cancelled)
             raise
@@ -86,12 +88,13 @@ class Appends:
     def _is_gathered(self) -> bool:
         """Return whether the function has passed the current task to a `gather` without await, which would hide its error."""
         graph = asyncio.capture_call_graph(limit=0)
-        return graph is not None and any(other.future is self._waiting for other in graph.awaited_by)
+        return graph is not None and any(other.future is self._call.returned_to for other in graph.awaited_by)
 
     async def wait(self) -> None:
         """Wait until no append runs. A failure becomes that of the call."""
         call = self._call
-        self._waiting = asyncio.current_task()
+        call.returned_to = asyncio.current_task()
+        self._is_waiting = True
         while self._pending or self._failed:
             await asyncio.sleep(0)  # A new task begins now, and the callbacks of a failed one run.
             if not (running := [append for append in self._pending if append.task]):
@@ -112,7 +115,7 @@ class Appends:
 
 async def let_tasks_begin(call: Call) -> None:
     """Run the tasks that the function has left, and those that they start, up to their first real wait."""
-    me = asyncio.current_task()
+    me = call.returned_to = asyncio.current_task()
     for _ in range(TASK_TURNS):
         if not any(task is not me and _is_of(task, call) for task in asyncio.all_tasks()):
             return

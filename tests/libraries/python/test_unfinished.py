@@ -61,6 +61,26 @@ def test_the_consumer_fails_with_an_unfinished_append_and_advises_no_skip() -> N
     assert "never retrieved" not in errors, errors
 
 
+def test_an_unfinished_append_that_fails_at_once_is_no_success() -> None:
+    run("""
+        async def refused():
+            asyncio.gather(job.out.append("x"))
+        async def empty():
+            asyncio.gather(job.out.append(""))
+        async def answer_at_once(_, sock, writing, seconds):
+            '''In a busy event loop, the answer is there at the next turn.'''
+            return logbroker._waiting.is_ready(sock, writing, seconds)
+        logbroker._waiting.AsyncWaiter._poll = answer_at_once
+        asyncio.log.logger.disabled = True  # It would report the error of each gather.
+        for work, kind in (refused, logbroker.Refused), (empty, ValueError):
+            for limit in 500, None:
+                job = Job(limit=limit)
+                script(rest=413)
+                fail(kind, job.run, work)
+                assert job.outcome() == (1, 0, "abc")
+    """)
+
+
 def test_a_cancelled_append_that_was_left_unfinished_is_no_success() -> None:
     run("""
         async def work():
