@@ -50,10 +50,11 @@ systemd_socket_named(int index, const char *name)
 	return names != NULL && strcspn(names, ":") == length && memcmp(names, name, length) == 0;
 }
 
+/* With PrivatePIDs=, the service is process 1, but systemd 257 names a process outside of its namespace. */
 bool
 systemd_is_inherited(void)
 {
-	return getenv("NOTIFY_SOCKET") != NULL && names_another_process("SYSTEMD_EXEC_PID");
+	return getenv("NOTIFY_SOCKET") != NULL && getpid() != 1 && names_another_process("SYSTEMD_EXEC_PID");
 }
 
 const char *

@@ -56,6 +56,14 @@ loopback_gets_warnings() {
 	[ "$(grep -c 'warning.* only on loopback.* listen in \[broker\] to 0.0.0.0:9092' broker.err || :)" -eq "$1" ]
 }
 
+# With PrivatePIDs=, systemd 257 names the outer process. The socket does not exist, so an attempt to notify leaves a warning.
+process_1_notifies_its_manager() {
+	configure 'listen = unix:sock\n[log]\nvisibility = written'
+	NOTIFY_SOCKET=$PWD/notify SYSTEMD_EXEC_PID=4711 start_container
+	stop_container
+	grep -q 'cannot be notified' broker.err
+}
+
 another_container_does_not_name_itself_as_the_holder() {
 	configure 'listen = unix:sock'
 	start_container
@@ -94,8 +102,10 @@ if "${container[@]}" ip link set lo up 2>/dev/null; then
 	check loopback_gets_warnings 0 'listen = 127.0.0.1:9091 0.0.0.0:9092'
 	check loopback_gets_warnings 0 'listen = unix:sock'
 	[ ! -x "$build/loggateway" ] || check loopback_gets_warnings 0 '[gateway]\nlisten = 0.0.0.0:9094'
+	check process_1_notifies_its_manager
 	check another_container_does_not_name_itself_as_the_holder
 else
-	skip 'cannot create namespaces' loopback_gets_warnings another_container_does_not_name_itself_as_the_holder
+	skip 'cannot create namespaces' loopback_gets_warnings process_1_notifies_its_manager \
+	    another_container_does_not_name_itself_as_the_holder
 fi
 finish
