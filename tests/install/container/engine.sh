@@ -116,6 +116,9 @@ inside)
 	mount -t tmpfs run /run
 	mount -t tmpfs shm /dev/shm
 	mount --bind "$dir/var-lib" /var/lib
+	# crun gives a container's standard input to its user, and that is often /dev/null.
+	cp -a /dev/null /run/null
+	mount --bind /run/null /dev/null
 	show_only_new_groups
 	ip link set lo up
 	# The engines forward the name of an absent container. Answer "no such name", as a real resolver would.
