@@ -101,6 +101,21 @@ a_command_that_is_piped_onward_is_refused() {
 	stop_broker
 }
 
+# A shell starts the programs of a pipeline one after the other, so on a busy machine the tool can be first.
+a_program_that_starts_after_the_tool_prevents_the_command() {
+	start_with 3
+	mkfifo pipe
+	exec 4<>pipe
+	signal_broker STOP
+	{ await compgen -G 'pos*' >/dev/null; { signal_broker CONT; head -n 1 >piped; } <pipe; } &
+	has_status 2 job --exec-all 'touch started' t >pipe
+	echo >&4
+	wait $!
+	said 'piped to another program'
+	[ ! -e started ]
+	stop_broker
+}
+
 a_program_that_starts_after_the_command_is_noticed() {
 	start_with 3
 	mkfifo pipe
@@ -444,6 +459,7 @@ check the_advice_for_a_follower_keeps_the_output_of_each_batch
 check a_command_that_is_piped_onward_is_refused --exec
 check a_command_that_is_piped_onward_is_refused --exec-batch
 check a_command_that_is_piped_onward_is_refused --exec-all
+check a_program_that_starts_after_the_tool_prevents_the_command
 check a_program_that_starts_after_the_command_is_noticed
 check a_command_may_write_to_a_log_or_to_its_caller
 check a_torn_record_is_ended_before_the_next_run_repeats_it lines '\n'

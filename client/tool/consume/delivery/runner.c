@@ -57,21 +57,29 @@ await_command(struct runner *runner, const struct command_input *input)
 	return saved == 0 ? result : TOOL_INTERNAL;
 }
 
+/* A shell may start the next program of its pipeline after sink_open has looked for it, and even after the first command. */
+static int
+check_outlet(const struct runner *runner)
+{
+	return runner->has_checked_outlet ? TOOL_DONE : outlet_check(runner->printer->options, runner->command.option);
+}
+
 /* The command inherits standard output. The removal of that file is an error only if the command has written to it. */
 static int
 run_command(struct runner *runner, const struct command_input *input)
 {
 	struct output *standard = runner->progress->standard;
 	struct stat before = {}, after = {};
-	int result;
+	int result = check_outlet(runner);
 
+	if (result != TOOL_DONE)
+		return result;
 	fstat(standard->fd, &before);
 	if (command_start(&runner->command, input) != 0)
 		return TOOL_INTERNAL;
 	result = await_command(runner, input);
-	/* A shell may start the next program of its pipeline after sink_open has looked for it. */
-	if (result == TOOL_DONE && !runner->has_checked_outlet)
-		result = outlet_check(runner->printer->options, runner->command.option);
+	if (result == TOOL_DONE)
+		result = check_outlet(runner);
 	runner->has_checked_outlet = true;
 	fstat(standard->fd, &after);
 	if (result != TOOL_DONE || after.st_size == before.st_size)
