@@ -59,6 +59,7 @@ class Appends:
         self._call = call
         self._pending: set[_Append] = set()
         self._failed: list[_Append] = []
+        self._suspects: set[asyncio.Task[Any]] = set()  # The function's tasks at each failure. The error may end in any of them.
         self._is_waiting = False  # The tasks that the function has left have had their first turns.
 
     def add(self, gateway: Gateway, begin: Callable[[], Work]) -> Work:
@@ -74,6 +75,8 @@ class Appends:
             return await begin()
         except BaseException as error:
             self._failed.append(append)
+            if isinstance(error, Exception):
+                self._suspects.update(task for task in asyncio.all_tasks() if _is_of(task, call))
             is_left = self._is_waiting and append.gateway.address == call.owner.gateway.address
             counts = self._is_waiting or isinstance(error, Exception)  # An earlier cancellation is the function's own.
             if is_left or (counts and self._is_gathered()):
@@ -95,6 +98,8 @@ class Appends:
         call = self._call
         call.returned_to = asyncio.current_task()
         self._is_waiting = True
+        if self._suspects:
+            await let_tasks_begin(call)  # An error needs two turns to pass through a gather.
         while self._pending or self._failed:
             await asyncio.sleep(0)  # A new task begins now, and the callbacks of a failed one run.
             if not (running := [append for append in self._pending if append.task]):
@@ -107,6 +112,9 @@ class Appends:
                 call.failure = call.failure or error
             elif append.gateway.address != call.owner.gateway.address and append.task is not asyncio.current_task():
                 call.owner.best_effort.add(append.gateway)
+        for task in self._suspects:
+            if isinstance(error := _take_lost_error(task), Exception):
+                call.failure = call.failure or error
         if forgotten := [append.work for append in self._pending if inspect.getcoroutinestate(append.work) == inspect.CORO_CREATED]:
             for work in forgotten:
                 work.close()

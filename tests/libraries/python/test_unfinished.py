@@ -81,6 +81,32 @@ def test_an_unfinished_append_that_fails_at_once_is_no_success() -> None:
     """)
 
 
+def test_an_error_that_is_lost_in_a_task_above_the_append_is_no_success() -> None:
+    errors = run("""
+        async def gather(record):
+            await asyncio.gather(job.out.append(record))
+        async def gather_twice(record):
+            await asyncio.gather(gather(record))
+        async def group(record):
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(job.out.append(record))
+        async def eager(record):
+            await asyncio.gather(asyncio.create_task(job.out.append(record), eager_start=True))
+        async def work():
+            task = asyncio.create_task(helper(record))
+            while has_ended and not task.done():
+                await asyncio.sleep(0.001)
+        for helper in gather, gather_twice, group, eager:
+            for record, has_ended, kind in ("", False, ValueError), ("", True, ValueError), ("x", True, logbroker.Refused):
+                for limit in 500, None:
+                    job = Job(limit=limit)
+                    script(rest=413)
+                    fail(ExceptionGroup if helper is group else kind, job.run, work)
+                    assert job.outcome() == (1, 0, "abc")
+    """)
+    assert "never retrieved" not in errors, errors
+
+
 def test_a_cancelled_append_that_was_left_unfinished_is_no_success() -> None:
     run("""
         async def work():
@@ -110,7 +136,11 @@ def test_an_error_that_the_function_has_handled_does_not_fail_the_consumer() -> 
             await asyncio.gather(job.out.append("x"), return_exceptions=True)
             with contextlib.suppress(logbroker.Refused):
                 await job.out.append("x")
+            with contextlib.suppress(logbroker.Refused):
+                await asyncio.create_task(gather())
             asyncio.create_task(job.out.append("x")).cancel()
+        async def gather():
+            await asyncio.gather(job.out.append("x"))
         job = Job()
         script(rest=413)
         job.run(work)
