@@ -1,6 +1,8 @@
 #!/bin/bash
 # build.sh DIRECTORY: builds etc/Containerfile without a registry. DIRECTORY keeps the bases and the image. Needs root.
 set -euo pipefail
+# buildah leaves its store mounted. That mount ends with this namespace.
+[ $$ -eq 1 ] || exec unshare --pid --fork --kill-child --mount-proc "$0" "$@"
 here=$(realpath "$(dirname "$0")")
 directory=$(realpath -m "$1")
 # shellcheck source=tests/install/container/kit.sh
