@@ -36,12 +36,21 @@ def kill_program(program: str, stage: Stage) -> Iterator[None]:
     stage.broker.process.send_signal(signal.SIGCONT)
 
 
+@contextmanager
+def fill_disk(stage: Stage) -> Iterator[None]:
+    """A full disk takes small records at times. So the other share can store a part of a batch, send it again, and go on."""
+    before = stage.count_finished()
+    with stage.broker.full_disk():
+        yield
+        stage.in_doubt.update(list(stage.count_finished() - before) * RESENDS)
+
+
 OUTAGES: dict[str, Callable[[Stage], AbstractContextManager[None]]] = {
     "stopped": stop_broker,
     "frozen": freeze_broker,
     "gateway": partial(kill_program, "loggateway"),
     "worker": partial(kill_program, "logworker"),
-    "full": lambda stage: stage.broker.full_disk(),
+    "full": fill_disk,
 }
 
 

@@ -130,6 +130,10 @@ class Stage(Case):
     def count_handled(self) -> Counter[str]:
         return Counter(record for process in self.runs for batch in process.list_batches() for record in batch)
 
+    def count_finished(self) -> Counter[str]:
+        """Leaves out the batches that may still be at work."""
+        return self.count_handled() - Counter(record for process in self.shares.values() for record in process.find_last_batch())
+
     def finish(self) -> None:
         """Lets the shares copy all records, stops them, and judges the whole case."""
         self.catch_up()
